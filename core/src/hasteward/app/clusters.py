@@ -35,12 +35,14 @@ class Search:
     options: Mapping[str, Mapping[str, Value]]
 
     def request(self, engine: Engine, found: FoundCluster) -> ClusterRequest:
-        """The request for a cluster that was found."""
+        """Build the request for a discovered cluster. The cluster's own options override those of the
+        search.
+        """
         options = {**self._options(engine), **found.options}
         return ClusterRequest(found.cluster, self.access, options=options)
 
     def clusters(self, run: Execution, engine: Engine) -> Reading[tuple[FoundCluster, ...]]:
-        """The clusters of one engine. Raises InvalidInput if it does not support `discover`."""
+        """List the clusters of one engine. Raises InvalidInput if the engine does not support `discover`."""
         spec = engine.require(Capability.DISCOVER)
         context = run.reading(self.access, self._options(engine))
         try:
@@ -51,50 +53,57 @@ class Search:
     def all(
         self, run: Execution, engines: Sequence[Engine]
     ) -> tuple[list[tuple[Engine, FoundCluster]], list[tuple[Engine, Unread]]]:
-        """The clusters of several engines, by namespace and name, and the engines whose listing failed."""
-        listed = list(zip(engines, each(engines, lambda one: self.clusters(run, one)), strict=True))
-        found = [
-            (engine, cluster)
-            for engine, reading in listed
-            if isinstance(reading, Known)
-            for cluster in reading.value
-        ]
-        found.sort(key=lambda one: (one[1].cluster.namespace, one[1].cluster.name, one[1].cluster.engine))
-        return found, [(engine, reading) for engine, reading in listed if isinstance(reading, Unread)]
+        """Return the clusters of `engines`, sorted by namespace and name, and the listings that failed."""
+        readings = each(engines, lambda engine: self.clusters(run, engine))
+        clusters: list[tuple[Engine, FoundCluster]] = []
+        failures: list[tuple[Engine, Unread]] = []
+        for engine, reading in zip(engines, readings, strict=True):
+            if isinstance(reading, Known):
+                clusters.extend((engine, cluster) for cluster in reading.value)
+            elif isinstance(reading, Unread):
+                failures.append((engine, reading))
+        clusters.sort(key=_by_namespace_and_name)
+        return clusters, failures
 
     def _options(self, engine: Engine) -> dict[str, Value]:
-        defaults = {one.name: one.default for one in engine.options}
+        defaults = {option.name: option.default for option in engine.options}
         return defaults | dict(self.options.get(engine.info.name, {}))
 
 
+def _by_namespace_and_name(pair: tuple[Engine, FoundCluster]) -> tuple[str, str, str]:
+    _engine, discovered = pair
+    cluster = discovered.cluster
+    return cluster.namespace, cluster.name, cluster.engine
+
+
 def discovering(run: Execution) -> list[Engine]:
-    """The engines that can list their clusters, by name."""
+    """Return the engines that can list their clusters, sorted by name."""
     engines = sorted(run.plugins.engines.items())
     return [engine for _, engine in engines if engine.supports(Capability.DISCOVER)]
 
 
 def each(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
-    """Call `act`, which must not raise, for all items, up to `at_once` at a time. Returns the results in
-    order. One at a time, they are called in the caller's thread.
+    """Call `act` for all items, up to `at_once` at a time, and return the results in order.
 
-    An executor would wait for all threads when the run is interrupted; daemon threads do not delay it.
+    `act` must not raise. If only one call can run at a time, the caller's thread is used. Otherwise daemon
+    threads are used, because an executor would wait for all its threads when the run is interrupted.
     """
     if min(at_once, len(items)) == 1:
         return [act(item) for item in items]
     todo = deque(enumerate(items))
-    answers: dict[int, R] = {}
+    results: dict[int, R] = {}
 
     def work() -> None:
         while True:
             try:
-                at, item = todo.popleft()
+                index, item = todo.popleft()
             except IndexError:
                 return
-            answers[at] = act(item)
+            results[index] = act(item)
 
     threads = [threading.Thread(target=work, daemon=True) for _ in range(min(at_once, len(items)))]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
-    return [answers[at] for at in range(len(items))]
+    return [results[index] for index in range(len(items))]

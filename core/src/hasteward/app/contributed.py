@@ -47,16 +47,24 @@ class ContributedRequest:
     output: str
 
     def perform(self, run: Execution) -> ContributedData:
-        """Call it, and check what it returns."""
+        """Call the plugin's function. Raises InvalidInput unless it returns a `CommandOutcome`."""
         cluster = self.cluster.cluster
         with run.leased(self.cluster) as context:
-            given = CommandContext(context, cluster, lambda: run.repository(self.repository()), self.output)
-            outcome = self.function(given)
+            command_context = CommandContext(
+                context, cluster, lambda: run.repository(self.repository()), self.output
+            )
+            outcome = self.function(command_context)
         if not isinstance(outcome, CommandOutcome):
             raise InvalidInput(
                 f"the command {self.command!r} of a plugin returned {type(outcome).__name__}, not"
                 " CommandOutcome",
                 code="plugin.command",
             )
-        about, details = ClusterData.of(cluster), dict(outcome.details)
-        return ContributedData(about, outcome.text, details, run.dry_run, run.plan, outcome.status)
+        return ContributedData(
+            cluster=ClusterData.of(cluster),
+            text=outcome.text,
+            details=dict(outcome.details),
+            dry_run=run.dry_run,
+            plan=run.plan,
+            exit_code=outcome.status,
+        )

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def camel(name: str) -> str:
-    """``run_id`` -> ``runId``."""
+    """Convert a name to camelCase: ``run_id`` becomes ``runId``."""
     head, *tail = name.split("_")
     return head + "".join(word.capitalize() for word in tail)
 
@@ -48,8 +48,9 @@ class Result:
         return None
 
     def summarize(self) -> Mapping[str, Any]:
-        """The few facts that a Kubernetes Job reports in its termination message, for the operator's status,
-        metrics and Events.
+        """Return the few facts that a Kubernetes Job reports in its termination message.
+
+        The operator uses them for its status, metrics and Events.
         """
         return {}
 
@@ -58,12 +59,13 @@ Shape = Result  # its released name
 
 
 def stamp(moment: datetime) -> str:
-    """RFC 3339 in UTC, with milliseconds only where there are some."""
+    """Format a time as RFC 3339 in UTC, with milliseconds only if it has a fraction of a second."""
     moment = moment.astimezone(UTC)
-    return moment.isoformat(timespec="milliseconds" if moment.microsecond else "seconds")[:-6] + "Z"
+    precision = "milliseconds" if moment.microsecond else "seconds"
+    return moment.isoformat(timespec=precision).removesuffix("+00:00") + "Z"
 
 
-def _plain(value: Any) -> Any:
+def _json_compatible(value: Any) -> Any:
     """Convert a value that `json` cannot encode. Keys of mappings are data and stay as they are."""
     if dataclasses.is_dataclass(value):
         return {camel(field.name): getattr(value, field.name) for field in dataclasses.fields(value)}
@@ -75,12 +77,12 @@ def _plain(value: Any) -> Any:
 
 
 def dumps(value: Any, *, indent: int | None = None, lead: Mapping[str, str] | None = None) -> str:
-    """One JSON document; `lead` is put before the fields of a dataclass."""
-    document = {**lead, **_plain(value)} if lead else value
+    """Encode `value` as one JSON document. The items of `lead` are put before the fields of a dataclass."""
+    document = {**lead, **_json_compatible(value)} if lead else value
     # an unreadable character in a name must not break the reader: escapes are plain ASCII
     if indent is None:
-        return json.dumps(document, default=_plain)
+        return json.dumps(document, default=_json_compatible)
     with io.StringIO() as text:
         # `json.dumps` would first make a list of all the pieces, which can be a hundred thousand
-        text.writelines(json.JSONEncoder(indent=indent, default=_plain).iterencode(document))
+        text.writelines(json.JSONEncoder(indent=indent, default=_json_compatible).iterencode(document))
         return text.getvalue()

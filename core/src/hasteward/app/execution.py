@@ -65,8 +65,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """How a run has ended: its result or its error. `report` is the run report, `answer` the envelope for
-    scripts.
+    """The outcome of a run: its result or its error.
+
+    `report` returns the run report, and `answer` the JSON envelope for scripts.
     """
 
     status: ExitCode
@@ -76,23 +77,28 @@ class Finished:
     answer: Callable[[], Envelope]
 
     def result(self) -> Any:
-        """The result; raises the error if there is none."""
+        """Return the run's result, or raise its error."""
         if self.error is not None:
             raise self.error
         return self.data
 
 
 def launcher_of(repository: Repository) -> Launcher:
-    """The launcher of the repository's restic; the repository is opened first."""
+    """Open the repository, and return the launcher that runs restic commands on it."""
     repository.open()
     return cast("Launcher", cast("Any", repository).launcher)
 
 
 def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
-    """The repositories in the fields of a request."""
-    held = (getattr(request, one.name) for one in fields(request)) if is_dataclass(request) else ()
-    parts = (part for one in held for part in (one if isinstance(one, tuple) else (one,)))
-    return tuple(one for one in parts if isinstance(one, RepositoryRequest))
+    """Return the repositories in the fields of a request, including fields that are tuples."""
+    if not is_dataclass(request):
+        return ()
+    repositories: list[RepositoryRequest] = []
+    for field in fields(request):
+        value = getattr(request, field.name)
+        items = value if isinstance(value, tuple) else (value,)
+        repositories.extend(item for item in items if isinstance(item, RepositoryRequest))
+    return tuple(repositories)
 
 
 def _run_parts(data: Any) -> Iterable[RunPart] | None:
@@ -100,7 +106,7 @@ def _run_parts(data: Any) -> Iterable[RunPart] | None:
 
 
 class Execution:
-    """Passed to `perform` of every request. Each run has its own, so several can run at the same time.
+    """The state of one run, which is passed to `perform` of its request. Several runs can be active at once.
 
     `observers` are used in addition to the installed plugins. `about` names engine, namespace and cluster, as
     far as they are known before the run. `run_id` is by default a new one.
@@ -121,13 +127,15 @@ class Execution:
         self.world = world
         self.confirmation = confirmation
         self.clock = world.clock()
-        self.begun, self._begun = self.clock.now(), self.clock.monotonic()
+        self.begun = self.clock.now()
+        self._begun_monotonic = self.clock.monotonic()
         self.run = Run(run_id or secrets.token_hex(8), self.begun.replace(microsecond=0))
         self._observers: Observers | None = None
-        self._also, self._about = observers, about
+        self._extra_observers = observers
+        self._about = about
         self._info = RunInfo(self.run.id, command, self.begun)
-        self._progress_told = float("-inf")
-        #: for observers; "" if the user of this process has asked for the run
+        self._progress_sent_at = float("-inf")
+        #: who requested the run, for observers; "" means the user of this process
         self.asked_by = ""
         #: for observers; see `RunInfo`
         self.part_of = ""
@@ -135,7 +143,7 @@ class Execution:
         self.clusters: tuple[str, ...] = ()
         #: for the observers of an engine: the options of the cluster, if the run is not the process's command
         self.engine_options: Mapping[str, Value] = {}
-        #: for `RunOutcome`, from a front that knows more than the result: names, jobs and their history
+        #: callbacks by which a front end adds names, jobs and their history to the `RunOutcome`
         self.describe: Callable[[Assignment, Envelope], Assignment] = lambda work, _answer: work
         self.parts_within: Callable[[Any], Iterable[RunPart] | None] = _run_parts
         self.standing: Callable[[], frozenset[str]] = frozenset
@@ -158,14 +166,15 @@ class Execution:
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
 
     def perform(self, request: Any) -> Any:
-        """Carry out a request: here, or by a worker if it needs a claim that is not mounted here.
+        """Carry out a request: here, or by a worker if its repository is on a PVC that is not mounted here.
 
-        A request that sets `on_this_machine` stays here, and passes on the parts that need the repository.
+        A request that sets `on_this_machine` always runs here, and delegates the parts that need the
+        repository.
         """
         repositories = () if getattr(request, "on_this_machine", False) else _repositories_of(request)
         if any(map(is_out_of_reach, repositories)):
             for worker in self.plugins.collect("worker", run=self, repositories=repositories):
-                names = tuple(one.name for one in repositories)
+                names = tuple(repository.name for repository in repositories)
                 return self._workers.setdefault(names, worker).perform(request)
             self.plugins.require("claims", "a repository on a PersistentVolumeClaim")
         return request.perform(self)
@@ -178,7 +187,9 @@ class Execution:
         return self.world.plugins()
 
     def engine(self, request: ClusterRequest, *capabilities: Capability) -> Engine:
-        """The cluster's engine. Raises InvalidInput unless it supports `capabilities`."""
+        """Return the cluster's engine. Raises InvalidInput if it lacks a capability or cannot use
+        ``--via``.
+        """
         engine = self.plugins.engine(request.cluster.engine)
         for capability in capabilities:
             engine.require(capability)
@@ -190,7 +201,7 @@ class Execution:
         return engine
 
     def kubernetes(self, access: Access) -> Kubernetes:
-        """A client of the API server, which connects on first use."""
+        """Return a client of the API server, which connects on first use."""
         if access not in self._kubernetes:
             lazy = Lazy(lambda: self.world.kubernetes(access))
             self._kubernetes[access] = cast("Kubernetes", lazy)
@@ -199,15 +210,16 @@ class Execution:
     def repository(
         self, request: RepositoryRequest, *, beside: RepositoryRequest | None = None
     ) -> Repository:
-        """The repository. It is opened in the background, because that takes half a second.
+        """Return the repository, and start to open it in the background, which takes half a second.
 
-        Raises InvalidInput if its server would receive the credentials of the repository `beside` it.
+        `beside` is a second repository of the same operation. Raises InvalidInput if this repository's server
+        would receive the credentials of that second repository.
         """
         if beside is not None and request.credentials is beside.credentials:
             from hasteward.adapters.restic.pair import require_apart
 
-            shown = os.environ if request.credentials is None else request.credentials
-            require_apart(beside.location, request.location, shown)
+            credentials = os.environ if request.credentials is None else request.credentials
+            require_apart(beside.location, request.location, credentials)
         secret = self.secret(request.password, request.access)
         # if there are several, only restic's adapter knows whose password was rejected
         self.password_source = "" if self._repositories else secret.source
@@ -221,19 +233,21 @@ class Execution:
         if listen := getattr(repository, "on_retry", None):
             listen(retrying)
         if listen := getattr(repository, "on_missing", None):
-            listen(lambda: self._way_back(request))
+            listen(lambda: self._recovery_hint(request))
         repository.prefetch("open")
         self._repositories.append(repository)
         self._opened.append(request)
         return repository
 
-    def _way_back(self, request: RepositoryRequest) -> str:
-        return next(filter(None, (one.repository_missing(request) for one in self.plugins.loaded)), "")
+    def _recovery_hint(self, request: RepositoryRequest) -> str:
+        """Return the first plugin's hint on how to recover a deleted repository; "" if there is none."""
+        for plugin in self.plugins.loaded:
+            if hint := plugin.repository_missing(request):
+                return hint
+        return ""
 
     def launcher(self, request: RepositoryRequest) -> Launcher:
-        """The launcher of the repository's restic. The repository is opened, and must be the one that was
-        there before.
-        """
+        """Open the repository, check that its id is the pinned id, and return its restic launcher."""
         return launcher_of(self.repository(request))
 
     def secret(self, password: Password, access: Access) -> Secret:
@@ -242,13 +256,14 @@ class Execution:
         """
         key = repr((password, access))
         if isinstance(password, PasswordText) or not (self.reuses_secrets and key in self._secrets):
-            secret = self._secrets[key] = self._fetched(password, access)
+            secret = self._secrets[key] = self._read_secret(password, access)
         else:
             secret = self._secrets[key]
         self.recorder.hide(secret.value.strip())
         return secret
 
-    def _fetched(self, password: Password, access: Access) -> Secret:
+    def _read_secret(self, password: Password, access: Access) -> Secret:
+        """Read a password from its file, command or Secret. Warn if other users can read the file."""
         from hasteward.adapters.restic import password as ways
 
         match password:
@@ -268,24 +283,24 @@ class Execution:
                 return Secret(text.value, text.source, exact=text.exact)
 
     def context(self, request: ClusterRequest, depth: Depth = Depth.PLAIN) -> EngineContext:
-        """The context for hooks that work on one cluster."""
+        """Build the context for engine hooks that work on one cluster."""
         context = self.reading(request.access, request.options)
-        run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone), host=os.uname().nodename)
-        paths = partial(own_paths, request.own_paths, self._opened)
-        share = ServerShare(f"{request.cluster.namespace}/{request.cluster.name}", request.selection)
+        zone = zone_tag(self.run.started, request.time_zone)
         return replace(
             context,
-            run=run,
+            run=replace(self.run, zone=zone, host=os.uname().nodename),
             tuning=request.tuning,
             depth=depth,
             via=request.via,
-            own_paths=paths,
-            share=share,
+            own_paths=partial(own_paths, request.own_paths, self._opened),
+            share=ServerShare(f"{request.cluster.namespace}/{request.cluster.name}", request.selection),
         )
 
     def leased(self, request: ClusterRequest) -> AbstractContextManager[EngineContext]:
-        """The context for a command that changes a cluster. Its `approve` also takes the cluster's Lease,
-        until the end of the ``with`` block.
+        """Build the context for a command that changes a cluster.
+
+        The context's `approve` also takes the cluster's Lease, and holds it until the end of the ``with``
+        block.
         """
         from hasteward.pipelines.approval import guarded
 
@@ -293,7 +308,7 @@ class Execution:
         return guarded(self.context(request), lock=request.cluster)
 
     def reading(self, access: Access, options: Mapping[str, Value]) -> EngineContext:
-        """The context for hooks that look for clusters."""
+        """Build the context for engine hooks that look for clusters."""
         return EngineContext(
             kubernetes=self.kubernetes(access),
             clock=self.clock,
@@ -317,23 +332,25 @@ class Execution:
         return self.recorder.plan
 
     def approve(self, plan: Plan) -> bool:
-        """Show the plan, and return whether to carry it out. Raises Refused if it replaces something and was
-        not confirmed, or if another plan was confirmed.
+        """Show the plan, and return whether to carry it out, which is False in a dry run.
+
+        Raises Refused if the plan replaces something and was not confirmed, or if another plan was confirmed.
         """
         self.recorder.emit(Planned(replace(plan, notes=(*plan.notes, *self.notes))))
-        chosen = self.confirmation
-        if chosen.dry_run:
+        confirmation = self.confirmation
+        if confirmation.dry_run:
             return False
-        if chosen.token and chosen.token != plan.token:
+        if confirmation.token and confirmation.token != plan.token:
             raise Refused(
-                f"the plan does not have the token {chosen.token} and was not carried out: its target, its"
-                " snapshot or what it replaces is not what was confirmed, or another restore has run since",
+                f"the plan does not have the token {confirmation.token} and was not carried out: its target,"
+                " its snapshot or what it replaces is not what was confirmed, or another restore has run"
+                " since",
                 hint="run it with --dry-run to see the plan and its token",
                 code="gate.token",
             )
-        if not plan.gives_up or chosen.agreed or chosen.token:
+        if not plan.gives_up or confirmation.agreed or confirmation.token:
             return True
-        answer = chosen.ask()
+        answer = confirmation.ask()
         if answer:
             return True
         if answer is not None:
@@ -357,7 +374,7 @@ class Execution:
             self.recorder.emit(Warned(code, text))
 
     def may_warn_again(self, code: str, text: str) -> None:
-        """The cause of a warning has ended, so its return is news."""
+        """Forget a warning whose cause has ended, so that it is emitted again if the cause returns."""
         self._warned.discard((code, text))
 
     def start(
@@ -368,8 +385,10 @@ class Execution:
         may_idle: bool = False,
         observed: bool = False,
     ) -> Finished:
-        """The way in which every front starts a run: `prepare` finds out what it is about, the observers may
-        veto it, `act` does the work, and the observers and the report get its end.
+        """Execute a run from start to end. Every front end starts its runs here.
+
+        `prepare` determines the target of the run, the observers may veto it, and `act` does the work. The
+        outcome then goes to the observers and into the report.
 
         With `may_idle`, `act` calls `begin` itself, once it knows that there is something to do. `observed`
         is for an observed form of a command that otherwise is not, such as ``diff --rows``.
@@ -377,41 +396,62 @@ class Execution:
 
         def in_order() -> tuple[Any, ExitCode]:
             prepare()
-            if not may_idle and (observed or self._is_observed() or self._also):
+            if not may_idle and (observed or self._is_observed() or self._extra_observers):
                 self.begin()
             return act()
 
         return self.carry_out(in_order)
 
     def _is_observed(self) -> bool:
-        """As its command declares. A program's own request, which has none, is observed."""
-        # ours first, because the search for other plugins takes longer than a quick command
+        """Return whether the command declares itself observed. An unregistered command always is."""
+        # built-in commands first: the search for other plugins takes longer than a quick command
         spec = built_in().command(self.command) or self.plugins.command(self.command)
         return spec is None or spec.observed
 
     def begin(self) -> None:
         """Call `before_run` of the observers, then `run_started`. Raises the `Refused` of the first veto."""
-        scope = *self._about(), self.dry_run, self.asked_by, self.part_of, self.jobs, self.clusters
-        self._info = RunInfo(self.run.id, self.command, self.begun, *scope)
-        found = observers_of(self._info, self.world, self.plugins, self.recorder, self.engine_options)
-        self._observers = Observers([*found, *(self._also() if self._also else ())], self._info, self.warn)
+        engine, namespace, cluster = self._about()
+        self._info = RunInfo(
+            id=self.run.id,
+            verb=self.command,
+            started=self.begun,
+            engine=engine,
+            namespace=namespace,
+            cluster=cluster,
+            dry_run=self.dry_run,
+            asked_by=self.asked_by,
+            part_of=self.part_of,
+            jobs=self.jobs,
+            clusters=self.clusters,
+        )
+        plugin_observers = observers_of(
+            self._info, self.world, self.plugins, self.recorder, self.engine_options
+        )
+        observers = list(plugin_observers)
+        if self._extra_observers:
+            observers.extend(self._extra_observers())
+        self._observers = Observers(observers, self._info, self.warn)
         self.recorder.on_phase = self._observers.phase
         self._observers.before_run()
-        self.recorder.on_line = self._tell
+        self.recorder.on_line = self._notify_observers
 
-    def _tell(self, line: Line) -> None:
-        """Pass an event on to the observers."""
+    def _notify_observers(self, line: Line) -> None:
+        """Pass an event on to the observers, without secrets. Progress is passed at most once a second."""
         if isinstance(line, ProgressLine):
-            if (now := self.clock.monotonic()) - self._progress_told < 1:
+            now = self.clock.monotonic()
+            if now - self._progress_sent_at < 1:
                 return
-            self._progress_told = now
-        # an observer that fails on every event would never stop hearing about it
-        own = isinstance(line, WarningLine) and line.code.startswith("observer.")
-        if self._observers is not None and not own:
+            self._progress_sent_at = now
+        # an observer that fails on every event would also fail on the warning about that, endlessly
+        is_about_observer = isinstance(line, WarningLine) and line.code.startswith("observer.")
+        if self._observers is not None and not is_about_observer:
             self._observers.event(self.recorder.clean(dumps(line)))
 
     def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
-        """Execute `act`; any exception becomes the error of the result. Fronts call `start`."""
+        """Execute `act`, close the repositories and report the outcome. Front ends call `start` instead.
+
+        Any exception becomes the error of the returned outcome.
+        """
         data: Any = None
         error: HastewardError | None = None
         try:
@@ -426,45 +466,58 @@ class Execution:
         if error is not None:
             status = error.exit_code
         finished = Finished(
-            status, data, error, lambda: self._report(finished), lambda: self.envelope(finished)
+            status, data, error, report=lambda: self._report(finished), answer=lambda: self.envelope(finished)
         )
         self.recorder.close()
-        self._end(finished)
+        self._report_outcome(finished)
         return finished
 
-    def _end(self, finished: Finished) -> None:
+    def _report_outcome(self, finished: Finished) -> None:
         """Inform the observers, then write the report file. Does not change the result."""
         error = next(iter(errors_of(finished.error, finished.data)), None)
         try:
             if self._observers is not None:
                 outcome = RunOutcome(
                     status=finished.status,
-                    seconds=self.clock.monotonic() - self._begun,
+                    seconds=self.clock.monotonic() - self._begun_monotonic,
                     error=error.code if error else "",
                     message=error.message if error else "",
                     report=finished.report(),
-                    parts=self._parts(finished),
+                    parts=self._outcome_parts(finished),
                     standing=self.standing(),
                 )
                 self._observers.finished(outcome)
         except KeyboardInterrupt:
-            said = "the run was stopped while observers were being notified; it does not wait for them"
-            self.warn("observer.silent", said)
+            text = "the run was stopped while observers were being notified; it does not wait for them"
+            self.warn("observer.silent", text)
         if self.report_file:
-            self._write(finished.report())
+            self._write_report(finished.report())
 
-    def _parts(self, finished: Finished) -> tuple[RunPart, ...]:
+    def _outcome_parts(self, finished: Finished) -> tuple[RunPart, ...]:
+        """Split the outcome into the parts that observers report separately, with secrets removed.
+
+        These are the run itself and its findings, any nested work such as jobs, and the status of the host.
+        """
         from hasteward.app.run_parts import Assignment, parts_of
 
-        info, answer = self._info, finished.answer()
-        cluster, log = (info.engine, info.namespace, info.cluster), f"hasteward get runs {info.id}"
-        work = Assignment(dumps((info.verb, *cluster)), cluster, info.cluster, self.recorder.advice, log)
-        within = None if finished.data is None else self.parts_within(finished.data)
-        if within is not None:  # they say what has failed and what was found
+        info = self._info
+        answer = finished.answer()
+        cluster = (info.engine, info.namespace, info.cluster)
+        work = Assignment(
+            key=dumps((info.verb, *cluster)),
+            cluster=cluster,
+            name=info.cluster,
+            advice=self.recorder.advice,
+            again=f"hasteward get runs {info.id}",
+        )
+        nested_parts = None if finished.data is None else self.parts_within(finished.data)
+        if nested_parts is not None:
+            # the nested parts already report the failures and findings
             answer = replace(answer, success=True, warnings=())
-        parts = *parts_of(self.describe(work, answer), answer), *(within or ())
+        parts = parts_of(self.describe(work, answer), answer)
+        parts.extend(nested_parts or ())
         if finished.status != ExitCode.INTERRUPTED:
-            parts = *parts, *self.status_parts()
+            parts.extend(self.status_parts())
         clean = self.recorder.clean
         return tuple(
             replace(part, title=clean(part.title), topic=clean(part.topic), text=tuple(map(clean, part.text)))
@@ -478,14 +531,15 @@ class Execution:
         self._repositories.clear()
         self._opened.clear()
         while self._workers:
-            self._workers.popitem()[1].close()
+            _names, worker = self._workers.popitem()
+            worker.close()
 
     def envelope(self, finished: Finished) -> Envelope:
-        """The envelope with the warnings so far."""
+        """Build the JSON envelope of the finished run, with the warnings so far."""
         return self._envelope(finished.status, finished.data, finished.error)
 
     def interim(self, data: Any) -> Envelope:
-        """The envelope of an intermediate result, for ``--watch``."""
+        """Build the JSON envelope of an intermediate result, for ``--watch``."""
         return self._envelope(data.status, data, None)
 
     def _envelope(self, status: ExitCode, data: Any, error: HastewardError | None) -> Envelope:
@@ -494,13 +548,14 @@ class Execution:
             run=self.run.id,
             exit_code=status,
             begun=self.begun,
-            duration_ms=round((self.clock.monotonic() - self._begun) * 1000),
+            duration_ms=round((self.clock.monotonic() - self._begun_monotonic) * 1000),
             warnings=self.recorder.warnings,
             error=error,
             data=data,
         )
 
     def _report(self, finished: Finished) -> str:
+        """Return the run report as JSON text, with secrets removed."""
         return self.recorder.clean(report(self.envelope(finished), self.recorder.record.lines))
 
     def report_to(self, name: str) -> None:
@@ -514,7 +569,8 @@ class Execution:
         output_file.check(name, force=True)
         self.report_file = name
 
-    def _write(self, text: str) -> None:
+    def _write_report(self, text: str) -> None:
+        """Write the report file. A failure is only a warning."""
         try:
             with output_file.opened(self.report_file, f"{self.run.id}-report", force=True) as file:
                 file.write(memoryview(text.encode()))

@@ -13,9 +13,10 @@ from hasteward.app.document import Result, dumps
 from hasteward.domain.gaps import MORE, BackupGap, clipped
 from hasteward.domain.units import counted
 
-#: of the 4 KiB of a termination message, without the gap that stands for the rest
-_ROOM = 2000
-_TEXT, _SUBJECT = 300, 64
+#: how much of a termination message (4 KiB) the gaps may take, not counting the gap that summarizes the rest
+_MAX_GAPS_BYTES = 2000
+_MAX_TEXT_LENGTH = 300
+_MAX_SUBJECT_LENGTH = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,35 +31,55 @@ class GapData(BackupGap, Result):
 
 
 def gaps_data(gaps: Iterable[BackupGap]) -> tuple[GapData, ...]:
-    """The gaps for a result."""
+    """Convert gaps to their form in a JSON result."""
     return tuple(GapData(**asdict(gap)) for gap in gaps)
 
 
 def gap_facts(gaps: Sequence[BackupGap]) -> list[dict[str, Any]]:
-    """The open gaps, for a summary. Those that do not fit become one, whose id joins theirs with ``+``."""
-    brief = [
-        replace(
-            gap,
-            subject=clipped(gap.subject, _SUBJECT),
-            text=clipped(gap.text, _TEXT),
-            hint=gap.hint if len(gap.hint) <= _TEXT else "",
-            last_without=gap.last_without[:8],
-            last_without_paths=(),
-        )
-        for gap in gaps
-        if not gap.accepted
-    ]
-    fitting = max(count for count in range(len(brief) + 1) if len(dumps(brief[:count])) <= _ROOM)
-    if rest := brief[fitting:]:
-        ids, text = "+".join(gap.id for gap in rest), f"the backup has {counted(len(rest), 'more gap')}"
-        brief[fitting:] = [BackupGap(ids, MORE, "", text, rest[0].since, lost=any(gap.lost for gap in rest))]
-    return list(json.loads(dumps(brief)))
+    """Return the open gaps as JSON objects, short enough for the termination message of a Job.
+
+    The gaps that do not fit are summarized as one gap, whose id joins their ids with ``+``.
+    """
+    open_gaps = [_shorten_gap(gap) for gap in gaps if not gap.accepted]
+    fitting = max(
+        count for count in range(len(open_gaps) + 1) if len(dumps(open_gaps[:count])) <= _MAX_GAPS_BYTES
+    )
+    reported = open_gaps[:fitting]
+    if rest := open_gaps[fitting:]:
+        reported.append(_summarize_gaps(rest))
+    return list(json.loads(dumps(reported)))
+
+
+def _shorten_gap(gap: BackupGap) -> BackupGap:
+    """Shorten a gap for a termination message. A long hint is dropped, not truncated."""
+    return replace(
+        gap,
+        subject=clipped(gap.subject, _MAX_SUBJECT_LENGTH),
+        text=clipped(gap.text, _MAX_TEXT_LENGTH),
+        hint=gap.hint if len(gap.hint) <= _MAX_TEXT_LENGTH else "",
+        last_without=gap.last_without[:8],
+        last_without_paths=(),
+    )
+
+
+def _summarize_gaps(gaps: Sequence[BackupGap]) -> BackupGap:
+    return BackupGap(
+        id="+".join(gap.id for gap in gaps),
+        code=MORE,
+        subject="",
+        text=f"the backup has {counted(len(gaps), 'more gap')}",
+        since=gaps[0].since,
+        lost=any(gap.lost for gap in gaps),
+    )
 
 
 def gaps_of(facts: Mapping[str, Any]) -> tuple[BackupGap, ...]:
-    """The gaps in the facts of a backup's summary."""
-    found, rows = [], facts.get("gaps")
-    for row in rows if isinstance(rows, list) else ():
+    """Parse the gaps that `gap_facts` wrote into the summary of a backup. Malformed rows are skipped."""
+    rows = facts.get("gaps")
+    if not isinstance(rows, list):
+        return ()
+    gaps = []
+    for row in rows:
         with suppress(KeyError, TypeError, ValueError):
             gap = BackupGap(
                 id=str(row["id"]),
@@ -71,5 +92,5 @@ def gaps_of(facts: Mapping[str, Any]) -> tuple[BackupGap, ...]:
                 last_without=str(row.get("lastWithout", "")),
             )
             time = row.get("lastWithoutTime")
-            found.append(replace(gap, last_without_time=datetime.fromisoformat(time) if time else None))
-    return tuple(found)
+            gaps.append(replace(gap, last_without_time=datetime.fromisoformat(time) if time else None))
+    return tuple(gaps)

@@ -14,11 +14,11 @@ from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
 
 #: the variables that are passed on; none of them holds a secret
-_KEPT = ("PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LC_ALL", "TZ", "TMPDIR")
+_INHERITED_VARIABLES = ("PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LC_ALL", "TZ", "TMPDIR")
 #: set for every program, so that a hasteward which it starts runs no hooks
 MARK = "HASTEWARD_HOOK"
 _SHOWN_LINES = 20
-#: so much of the end of a failed program's output is in the error, and so in messages and the log
+#: how much of a failed program's last output is quoted in the error, and so in notifications and the log
 _QUOTED_CHARACTERS = 800
 
 
@@ -33,7 +33,7 @@ class Moment(StrEnum):
 def environment(
     moment: Moment, run: RunInfo, outcome: RunOutcome | None, environ: Mapping[str, str]
 ) -> dict[str, str]:
-    """The environment of a hook program, with variables that describe the run."""
+    """Build the environment of a hook program: a few inherited variables, and a description of the run."""
     facts = {
         MARK: moment.value,
         "HASTEWARD_RUN_ID": run.id,
@@ -44,12 +44,12 @@ def environment(
     }
     if outcome is not None:
         facts |= {"HASTEWARD_STATUS": str(int(outcome.status)), "HASTEWARD_ERROR": outcome.error}
-    return {name: environ[name] for name in _KEPT if name in environ} | facts
+    return {name: environ[name] for name in _INHERITED_VARIABLES if name in environ} | facts
 
 
 @dataclass(frozen=True, slots=True)
 class HookPrograms(ObserverSpec):
-    """Runs `programs`, of the run or of a `job`, at their moments. `detail` receives their output."""
+    """An observer that runs the hook programs of a run, or of one `job`. `detail` receives their output."""
 
     whole_runs_only = True
     programs: Mapping[Moment, tuple[str, ...]]
@@ -69,10 +69,10 @@ class HookPrograms(ObserverSpec):
     @hookimpl
     def before_run(self, run: RunInfo) -> None:
         """Run the `pre` program. If it fails, the run is refused."""
-        why = self._run(Moment.PRE, run, None)
-        if why:
+        failure = self._run(Moment.PRE, run, None)
+        if failure:
             raise Refused(
-                f"{why}, so the {'job' if self.job else 'run'} was not started",
+                f"{failure}, so the {'job' if self.job else 'run'} was not started",
                 hint="fix what makes pre_hook fail, and run this again",
                 code="hook.refused",
             )
@@ -83,12 +83,13 @@ class HookPrograms(ObserverSpec):
         problems = []
         if outcome.status != ExitCode.OK:
             problems.append(self._run(Moment.ERROR, run, outcome))
-        # it could take away what the other run works with, which has a `post` program of its own
-        if (run.verb, outcome.status, outcome.error) != ("run", ExitCode.REFUSED, "lock.held"):
+        # a cleanup could remove what the run that holds the lock needs; that run calls `post` itself
+        is_locked_out = (run.verb, outcome.status, outcome.error) == ("run", ExitCode.REFUSED, "lock.held")
+        if not is_locked_out:
             problems.append(self._run(Moment.POST, run, outcome))
-        said = "; ".join(why for why in problems if why)
-        if said:
-            raise RunFailed(said)
+        message = "; ".join(problem for problem in problems if problem)
+        if message:
+            raise RunFailed(message)
 
     def _run(self, moment: Moment, run: RunInfo, outcome: RunOutcome | None) -> str:
         """Run the program for this moment, if any. Returns the reason if it failed, otherwise ""."""
@@ -96,9 +97,9 @@ class HookPrograms(ObserverSpec):
         if not argv or run.dry_run or run.verb not in self.verbs:
             return ""
         report = outcome.report.encode() if outcome else b""
-        variables = environment(moment, run, outcome, self.environ) | (
-            {"HASTEWARD_JOB": self.job} if self.job else {}
-        )
+        variables = environment(moment, run, outcome, self.environ)
+        if self.job:
+            variables["HASTEWARD_JOB"] = self.job
         name = f"the {moment} hook {masked_text(argv[0])!r}"
         return run_hook(name, argv, variables, self.detail, seconds=self.seconds, stdin=report)
 
@@ -113,15 +114,17 @@ def run_hook(
     stdin: bytes = b"",
     chatty: bool = False,
 ) -> str:
-    """Run a program, whose output goes to `detail`. Returns "" if it succeeded, otherwise the reason
-    with the end of its output.
+    """Run a hook program, and pass the last lines of its output to `detail`.
+
+    Returns "" if the program succeeded, otherwise the reason with the end of its output.
     """
     try:
         done = run_program(argv, variables, seconds=seconds, stdin=stdin, with_stderr=True, chatty=chatty)
     except OSError as error:
         return f"{name} cannot be started: {error.strerror}"
     detail(f"{name} {done.ending}")
-    output = Secrets(secrets_in(argv))(done.output.decode("utf-8", "replace"))
+    hide_secrets = Secrets(secrets_in(argv))
+    output = hide_secrets(done.output.decode("utf-8", "replace"))
     lines = output.splitlines()[-_SHOWN_LINES:]
     for line in lines:
         detail(f"  {line}")
@@ -132,6 +135,7 @@ def run_hook(
 
 
 def _in_one_line(lines: Sequence[str]) -> str:
+    """Join a program's output into one line for an error message. Of long output, only the end is kept."""
     text = " | ".join(" ".join(line.split()) for line in lines if line.strip())
     if len(text) <= _QUOTED_CHARACTERS:
         return text

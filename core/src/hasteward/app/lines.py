@@ -80,13 +80,13 @@ Line = PhaseLine | ProgressLine | StepLine | WarningLine | PlanLine
 
 
 def plan_data(plan: Plan) -> PlanData:
-    """Convert a plan."""
+    """Convert a plan to its form in JSON output."""
     steps = tuple(StepData(step.text, step.reversal.value) for step in plan.steps)
     return PlanData(plan.title, steps, plan.gives_up, plan.notes, plan.token, plan.verb)
 
 
 def line_of(event: Event, ts: datetime, command: str, run: str) -> Line:
-    """Convert an event."""
+    """Convert an event to its JSON line, with the time, the command and the id of the run."""
     match event:
         case PhaseStarted():
             return PhaseLine("phase", ts, command, run, event.phase, event.text)
@@ -114,7 +114,7 @@ class RecentLines:
         self.limit = sys.maxsize
 
     def add(self, line: Line) -> None:
-        """Add a line."""
+        """Append a line, and drop the oldest beyond `limit`. Consecutive progress of a phase is merged."""
         last = self.lines[-1] if self.lines else None
         if isinstance(line, ProgressLine) and isinstance(last, ProgressLine) and last.phase == line.phase:
             self.lines[-1] = line

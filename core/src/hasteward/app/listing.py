@@ -1,4 +1,4 @@
-"""List a repository for the command line, as a request of its own: a claim is listed where it is mounted."""
+"""Snapshot lookups for the command line. They are requests, so that they can run where a PVC is mounted."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ class ListSnapshots:
     repository: RepositoryRequest
 
     def perform(self, run: Execution) -> list[Snapshot]:
-        """Newest first, and those that can be restored before the others."""
+        """Return the restorable snapshots, then the damaged or unproven snapshots, each newest first."""
         listed = entries(run.repository(self.repository).snapshots(), run.clock.now())
-        return [entry.snapshot for entry in sorted(listed, key=lambda it: it.damaged or not it.proven)]
+        return [entry.snapshot for entry in sorted(listed, key=lambda item: item.damaged or not item.proven)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,12 +36,17 @@ class FindSnapshot:
     reference: str
 
     def perform(self, run: Execution) -> tuple[Snapshot, str]:
-        """It, with its selection, and the member or host that it was taken from; "" if that is not known."""
+        """Return the snapshot with its selection, and the member or host it was taken from ("" if
+        unknown).
+        """
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
-        entry, member = called(entries(repository.snapshots()), self.reference), ""
-        if entry.proven and (engine := run.plugins.engines.get(entry.snapshot.tags.engine)):
+        entry = called(entries(repository.snapshots()), self.reference)
+        member = ""
+        if not entry.proven:
+            return entry.snapshot, member
+        if engine := run.plugins.engines.get(entry.snapshot.tags.engine):
             entry = with_selection(repository, entry, engine.info.selections)
             with suppress(RunFailed, Unproven):  # the command itself reports a damaged manifest
                 member = read_manifest(repository, entry).member

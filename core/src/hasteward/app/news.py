@@ -1,4 +1,4 @@
-"""What people are told: what has changed since the last message, and each week what is still wrong."""
+"""Compose and send notifications: what has changed since the last message, and weekly reminders."""
 
 from __future__ import annotations
 
@@ -20,10 +20,13 @@ _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+]*(?=://\S)")
 _MEANT_AS_URL = re.compile(r"[^@&?=]*(:/|//)|mailtos?:")
 NO_URL = "an address gets no messages, because it does not begin with a scheme such as mailto://"
 #: a message is read on a phone, so further parts are only named, and the rest is counted
-_EXPLAINED, _NAMED = 3, 10
-_LONGEST_TITLE, _LONGEST_CAUSE, _LONGEST_LINE = 70, 110, 600
-#: a week, also for a job that starts a little earlier than a week ago
-_REPEAT = timedelta(days=7, hours=-2)
+_MAX_DETAILED = 3
+_MAX_LISTED = 10
+_LONGEST_TITLE = 70
+_LONGEST_CAUSE = 110
+_LONGEST_LINE = 600
+#: a little less than a week, because a job may start somewhat earlier than it did a week ago
+_REMINDER_INTERVAL = timedelta(days=7, hours=-2)
 _NEXT = "    next: "
 
 
@@ -37,10 +40,13 @@ class Message:
 
 
 def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
-    """A reason of the verdict about a cluster, or about what has this name. Its key ends with its `item`."""
+    """Build the alarm for one reason why `subject`, a cluster or a name, needs attention.
+
+    The key of the returned part ends with the reason's `item`.
+    """
     about = "backup" if reason.about in {GAP, "native"} else reason.about
     title = titled(subject, reason.summary)
-    # there is one command, and its output has the further ones
+    # a message suggests only one command; the output of that command suggests the others
     hints = (line for line in reason.hint.splitlines() if not re.search(r"(^|: )hasteward \w", line))
     text = [title, f"Cause: {reason.text}", *(f"hint: {line}" for line in hints)]
     if reason.repository not in {"", subject}:
@@ -54,7 +60,7 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
 
 
 def notice_part(subject: ClusterRef | str, code: str, summary: str, text: str, command: str) -> RunPart:
-    """Something that is told once, and is no alarm. `summary` has a few words, as that of a reason."""
+    """Build a notice, which is sent once and is not an alarm. `summary` is a few words for the title."""
     title = titled(subject, summary)
     key = f"{subject} {code} {zlib.crc32(text.encode(errors='replace'))}"  # secrets are not hidden in keys
     return RunPart(key, title, code, (title, text, _NEXT + command), kind="notice")
@@ -62,9 +68,11 @@ def notice_part(subject: ClusterRef | str, code: str, summary: str, text: str, c
 
 @dataclass(frozen=True, slots=True)
 class News:
-    """What the readers of one URL know. `told` has the error of each part that they take to be failing, and
-    `times` when they were last told of it. `untold` are the parts for the next message. `found` has the parts
-    that are not over, as they were last seen.
+    """The notification state of one URL: what its recipients know, and what remains to be sent.
+
+    The mappings are by the key of a part. `told` has the error code of each part that was reported as
+    failing, and `times` the time of its last report. `untold` are the parts for the next message. `found` has
+    the unresolved parts, as they were last seen.
     """
 
     told: Mapping[str, str] = field(default_factory=dict)
@@ -73,33 +81,55 @@ class News:
     times: Mapping[str, datetime] = field(default_factory=dict)
 
     def after(self, parts: Sequence[RunPart]) -> News:
-        """With these results. A failure with the same code as before is no change."""
-        seen: dict[str, RunPart] = {}
-        for part in parts:
-            # what both a run and the status after it have found is told once, in the words of the run
-            if not (part.is_from_status and part.key in seen):
-                seen[part.key] = self._continued(part)
-        covered = {scope for part in parts for scope in part.covers}
-        looked = {part.key for part in parts if part.covers}
-        gone = {part.key for part in parts if part.kind == "explained"}
-        for key, part in self.found.items():
-            if key not in seen and part.scope in covered:
-                seen[key] = replace(part, error="")
-            elif key not in seen and part.job in looked:
-                gone.add(key)  # its job has other data now, so nobody knows whether this is well
-        # the end of a notice is no news, and does not take back one that still waits
-        ended = {key for key, part in seen.items() if part.kind == "notice" and not part.error}
-        latest = {part.key: part for part in self.untold} | {k: v for k, v in seen.items() if k not in ended}
-        untold = tuple(part for key, part in latest.items() if part.error != self.told.get(key, ""))
-        found = {key: part for key, part in {**self.found, **seen}.items() if part.error}
-        return replace(self, untold=untold, found=found).without(gone | (ended - latest.keys()))
+        """Return the state after a run with these parts, with every change queued for the next message.
 
-    def _continued(self, part: RunPart) -> RunPart:
-        """What is over keeps its words, and what a run by hand sees again keeps its job.
-
-        An alarm that the host's status sees too is ended by its job; without a job, by the status.
+        A failure with the same error code as last reported is not a change.
         """
-        if (before := self.found.get(part.key)) is None:
+        seen, dropped = self._reconcile(parts)
+        # the end of a notice is not reported, and does not cancel a notice that is still queued
+        ended_notices = {key for key, part in seen.items() if part.kind == "notice" and not part.error}
+        latest = {part.key: part for part in self.untold}
+        for key, part in seen.items():
+            if key not in ended_notices:
+                latest[key] = part
+        changes = tuple(part for key, part in latest.items() if part.error != self.told.get(key, ""))
+        unresolved = {key: part for key, part in {**self.found, **seen}.items() if part.error}
+        dropped |= ended_notices - latest.keys()
+        return replace(self, untold=changes, found=unresolved).without(dropped)
+
+    def _reconcile(self, parts: Sequence[RunPart]) -> tuple[dict[str, RunPart], set[str]]:
+        """Compare a run's parts with the open problems. Return the updated parts, and the keys to forget.
+
+        An open problem is resolved if the run has checked its scope and has not found it again.
+        """
+        seen: dict[str, RunPart] = {}
+        checked_scopes: set[str] = set()
+        for part in parts:
+            checked_scopes.update(part.covers)
+            # what both a run and the status after it have found is reported once, with the run's text
+            if not (part.is_from_status and part.key in seen):
+                seen[part.key] = self._merge_with_open(part)
+        checking_jobs = {part.key for part in parts if part.covers}
+        dropped = {part.key for part in parts if part.kind == "explained"}
+        for key, part in self.found.items():
+            if key in seen:
+                continue
+            if part.scope in checked_scopes:
+                seen[key] = replace(part, error="")
+            elif part.job in checking_jobs:
+                # the job covers other data now, so it is unknown whether the problem is resolved
+                dropped.add(key)
+        return seen, dropped
+
+    def _merge_with_open(self, part: RunPart) -> RunPart:
+        """Merge a part with the open problem of the same key, if there is one.
+
+        A resolved problem keeps its earlier text. A problem that a manual run finds again stays assigned to
+        its job. If the host's status reports the same alarm, the job resolves the alarm; without a job, the
+        status does.
+        """
+        before = self.found.get(part.key)
+        if before is None:
             return part
         if not part.error:
             return replace(before, error="", kind=part.kind)
@@ -111,31 +141,35 @@ class News:
         return replace(part, job=part.job or before.job)
 
     def alarms(self, parts: Sequence[RunPart], standing: Collection[str], now: datetime) -> list[RunPart]:
-        """What is wrong after a run with these parts, also from earlier runs of the `standing` jobs.
+        """Return the open alarms of this run's `parts`, and the earlier alarms that still apply.
 
-        A command without a job may never be repeated, so its alarm counts for a week, and for the same topic.
-        So does that of a job beside such a command, which knows no `standing`.
+        The alarm of a job applies while the job is in `standing`. A manual command may never be repeated, so
+        its alarm applies only for a week, and only to runs with the same topic. That rule is also used for
+        the alarms of jobs if `standing` is empty, as it is during a manual command.
         """
-        keys, topics = {part.key for part in parts}, {part.topic for part in parts}
+        keys = {part.key for part in parts}
+        topics = {part.topic for part in parts}
 
-        def holds(part: RunPart) -> bool:
+        def still_applies(part: RunPart) -> bool:
             if part.job and standing:
                 return part.job in standing
-            return bool(part.topic) and part.topic in topics and not self._is_old(part, now)
+            return bool(part.topic) and part.topic in topics and not self._was_reported_a_week_ago(part, now)
 
-        return [part for key, part in self.found.items() if part.is_alarm and (key in keys or holds(part))]
+        return [
+            part for key, part in self.found.items() if part.is_alarm and (key in keys or still_applies(part))
+        ]
 
     def reminding(self, alarms: Sequence[RunPart], now: datetime) -> News:
-        """If one of the alarms was told a week ago, all are told again: that is one message a week."""
-        if not any(self._is_old(part, now) for part in alarms):
+        """Queue all `alarms` again if any was last reported a week ago, so that they share one reminder."""
+        if not any(self._was_reported_a_week_ago(part, now) for part in alarms):
             return self
-        return replace(self, untold=tuple({part.key: part for part in (*self.untold, *alarms)}.values()))
+        return replace(self, untold=tuple(_unique_by_key([*self.untold, *alarms])))
 
-    def _is_old(self, part: RunPart, now: datetime) -> bool:
-        return abs(now - self.times.get(part.key, now)) >= _REPEAT
+    def _was_reported_a_week_ago(self, part: RunPart, now: datetime) -> bool:
+        return abs(now - self.times.get(part.key, now)) >= _REMINDER_INTERVAL
 
     def without(self, keys: Collection[str]) -> News:
-        """Without parts that are not done any more."""
+        """Return the state without the parts with these keys, for work that is no longer done."""
         return News(
             {key: error for key, error in self.told.items() if key not in keys},
             tuple(part for part in self.untold if part.key not in keys),
@@ -144,46 +178,67 @@ class News:
         )
 
     def sent(self, now: datetime | None = None) -> News:
-        """After the message was delivered."""
-        told = {**self.told, **{part.key: part.error for part in self.untold}}
-        times = {**self.times, **{part.key: now for part in self.untold if now}}
-        return News(told, (), self.found, times).without({key for key, error in told.items() if not error})
+        """Return the state after the queued parts were delivered. Resolved problems are forgotten.
+
+        Without `now`, the times for the weekly reminder stay as they are.
+        """
+        reported = dict(self.told)
+        times = dict(self.times)
+        for part in self.untold:
+            reported[part.key] = part.error
+            if now:
+                times[part.key] = now
+        resolved = {key for key, error in reported.items() if not error}
+        return News(told=reported, untold=(), found=self.found, times=times).without(resolved)
 
     def message(self, origin: str, parts: Sequence[RunPart], closing: Sequence[str] = ()) -> Message:
-        """The changes, and how the other `parts` stand. `origin` ends the title."""
+        """Compose the message about the queued changes, and about the alarms in `parts` that are still open.
+
+        `origin` ends the title, and the lines of `closing` end the body.
+        """
         new = [part for part in self.untold if part.is_alarm and part.error != self.told.get(part.key)]
-        alarms = list({part.key: part for part in (*new, *self.untold, *parts) if part.is_alarm}.values())
-        still, unwell = alarms[len(new) :], {part.topic or part.title for part in alarms}
+        alarms = _unique_by_key(part for part in (*new, *self.untold, *parts) if part.is_alarm)
+        still_open = alarms[len(new) :]
+        reminders = [part for part in still_open if part in self.untold]
         notices = [part for part in self.untold if part.kind == "notice"]
         accepted = [part for part in self.untold if part.kind == "accepted"]
-        over = [part for part in self.untold if not (part.error or part.kind)]
-        done = [part for part in parts if not (part.error or part.kind)]
-        reminded = [part for part in still if part in self.untold]
-        ended = _topics(accepted, unwell, "gap accepted") or _topics(over, unwell, "well again")
-        # beside a notice alone, what was told before would make it an alarm
-        still = still if new or reminded or accepted or over or not notices else []
-        explained = new or reminded or ([] if ended else still)
-        if explained:
-            title = _headline([part.title for part in explained], "" if new else " (still)")
+        resolved = _successful(self.untold)
+        if notices and not (new or reminders or accepted or resolved):
+            # repeating known alarms would turn a mere notice into an alarm
+            still_open = []
+
+        failing = {part.topic or part.title for part in alarms}
+        good_news = _topic_titles(accepted, failing, "gap accepted") or _topic_titles(
+            resolved, failing, "well again"
+        )
+        detailed = new or reminders
+        if not detailed and not good_news:
+            detailed = still_open
+        if detailed:
+            title = _headline([part.title for part in detailed], "" if new else " (still)")
         else:
-            title = _headline(ended or [part.title for part in notices] or _topics(done, (), "done"))
-            title += f"; {len(still)} still open" if still else ""
+            notice_titles = [part.title for part in notices]
+            title = _headline(good_news or notice_titles or _topic_titles(_successful(parts), (), "done"))
+            if still_open:
+                title += f"; {len(still_open)} still open"
+
         blocks = [
-            *_explained(explained),
-            *_listed("Accepted", accepted),
-            *_listed("Over", over),
-            *_listed("Still open", [part for part in still if part not in explained]),
-            *_explained(notices),
+            *_detail_blocks(detailed),
+            *_list_block("Accepted", accepted),
+            *_list_block("Over", resolved),
+            *_list_block("Still open", [part for part in still_open if part not in detailed]),
+            *_detail_blocks(notices),
             closing,
         ]
-        body = "\n\n".join("\n".join(map(_line, block)) for block in blocks if block)
-        return Message(_line(f"{title} - {origin}"), body, bad=bool(new or still))
+        body = "\n\n".join("\n".join(map(_printable_line, block)) for block in blocks if block)
+        return Message(_printable_line(f"{title} - {origin}"), body, bad=bool(new or still_open))
 
 
 def checked_urls(items: Iterable[str], place: str) -> list[str]:
-    """The URLs of a list. A variable is split at commas, which also separate the recipients within a URL.
+    """Return the notification URLs in `items`, rejoining a URL that was split at a comma.
 
-    Raises InvalidInput if none is a URL. A mistyped one must not silence the others, so it fails in `send`.
+    A variable is split at commas, but commas also separate the recipients within a URL. Raises InvalidInput
+    only if no item is a URL: a mistyped URL must not silence the others, so it fails later, in `send`.
     """
     urls: list[str] = []
     for item in map(str.strip, items):
@@ -201,8 +256,9 @@ def checked_urls(items: Iterable[str], place: str) -> list[str]:
 
 
 def scheme(url: str) -> str:
-    """All that may be shown of a URL; "" if it is none."""
-    return f"{match[0]}://" if (match := _SCHEME.match(url)) else ""
+    """Return the scheme, such as ``mailto://``, or "" if there is none. The rest of a URL may be secret."""
+    match = _SCHEME.match(url)
+    return f"{match[0]}://" if match else ""
 
 
 def require_sender(plugins: Plugins, what: str) -> None:
@@ -223,47 +279,72 @@ def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
 
 
 def titled(subject: ClusterRef | str, words: str) -> str:
-    """Which data, then what about it."""
+    """Return a title such as ``db/shop: backup failed``, or only `words` if the subject is empty."""
     name = subject if isinstance(subject, str) else f"{subject.namespace}/{subject.name}"
     return f"{name}: {words}" if name else words
 
 
-def _topics(parts: Sequence[RunPart], but: Collection[str], state: str) -> list[str]:
+def _unique_by_key(parts: Iterable[RunPart]) -> list[RunPart]:
+    """Return the last part for each key, in the order in which the keys first appear."""
+    return list({part.key: part for part in parts}.values())
+
+
+def _successful(parts: Iterable[RunPart]) -> list[RunPart]:
+    """Return the parts that have no error and are of no special kind, such as a notice."""
+    return [part for part in parts if not (part.error or part.kind)]
+
+
+def _topic_titles(parts: Sequence[RunPart], excluded: Collection[str], state: str) -> list[str]:
+    """Return a title ``TOPIC STATE`` for each distinct topic of `parts` that is not `excluded`."""
     topics = dict.fromkeys(part.topic or part.title for part in parts)
-    return [f"{topic} {state}" for topic in topics if topic not in but]
+    return [f"{topic} {state}" for topic in topics if topic not in excluded]
 
 
 def _headline(titles: Sequence[str], remark: str = "") -> str:
-    more = f", and {len(titles) - 1} more" if titles[1:] else ""
-    return _cut("".join(titles[:1]), _LONGEST_TITLE) + remark + more
+    """Return the subject line of a message: the first title, `remark`, and the number of other titles."""
+    first = titles[0] if titles else ""
+    more = f", and {len(titles) - 1} more" if len(titles) > 1 else ""
+    return _truncate(first, _LONGEST_TITLE) + remark + more
 
 
-def _explained(parts: Sequence[RunPart]) -> Iterator[Sequence[str]]:
-    """The first part of the first few topics in full. A command that they share comes once, after them."""
+def _detail_blocks(parts: Sequence[RunPart]) -> Iterator[Sequence[str]]:
+    """Yield paragraphs: the full text of one part for each of the first few topics, then a list of the rest.
+
+    If the full texts all end with the same suggested command, that command appears only once, after them.
+    """
     by_topic: dict[str, RunPart] = {}
     for part in parts:
         by_topic.setdefault(part.topic or part.title, part)
-    first = list(by_topic.values())[:_EXPLAINED]
-    if first[1:] and len({part.text[-1:] for part in first}) == 1:
-        yield from (*(part.text[:-1] for part in first), first[0].text[-1:])
+    detailed = list(by_topic.values())[:_MAX_DETAILED]
+    last_lines = {part.text[-1:] for part in detailed}
+    if len(detailed) > 1 and len(last_lines) == 1:
+        yield from (part.text[:-1] for part in detailed)
+        yield last_lines.pop()
     else:
-        yield from (part.text for part in first)
-    yield from _listed("Also", [part for part in parts if part not in first])
+        yield from (part.text for part in detailed)
+    yield from _list_block("Also", [part for part in parts if part not in detailed])
 
 
-def _listed(heading: str, parts: Sequence[RunPart]) -> Iterator[list[str]]:
+def _list_block(heading: str, parts: Sequence[RunPart]) -> Iterator[list[str]]:
+    """Yield one paragraph that lists the title and the cause of the first parts; nothing without parts."""
+    if not parts:
+        return
     lines = [f"{heading}:"]
-    for part in parts[:_NAMED]:
-        lines += [f"- {part.title}", *(f"  {_cut(cause, _LONGEST_CAUSE)}" for cause in part.text[1:2])]
-    if parts:
-        yield lines + ([f"- and {len(parts) - _NAMED} more"] if parts[_NAMED:] else [])
+    for part in parts[:_MAX_LISTED]:
+        lines.append(f"- {part.title}")
+        if len(part.text) > 1:
+            cause = part.text[1]
+            lines.append(f"  {_truncate(cause, _LONGEST_CAUSE)}")
+    if len(parts) > _MAX_LISTED:
+        lines.append(f"- and {len(parts) - _MAX_LISTED} more")
+    yield lines
 
 
-def _cut(text: str, longest: int) -> str:
+def _truncate(text: str, longest: int) -> str:
     return text if len(text) <= longest else f"{text[:longest]}…"
 
 
-def _line(text: str) -> str:
-    """One line, whatever a name or a server has put into it. A command is never cut."""
+def _printable_line(text: str) -> str:
+    """Make one printable line of a text that may quote a name or a server. A command is never truncated."""
     text = "".join(letter if letter.isprintable() else " " for letter in text)
-    return text if text.lstrip().startswith("next: ") else _cut(text, _LONGEST_LINE)
+    return text if text.lstrip().startswith("next: ") else _truncate(text, _LONGEST_LINE)

@@ -24,39 +24,52 @@ if TYPE_CHECKING:
 def observers_of(
     run: RunInfo, world: World, plugins: Plugins, recorder: Recorder, engine_options: Mapping[str, Value]
 ) -> Iterator[Observer]:
-    """The plugins that observe, then the observers that plugins make from their options. Raises
+    """Yield the plugins that observe runs, then the observers that plugins create from their options.
+
+    A third-party plugin that crashes here is replaced by an observer that vetoes the run. Raises
     InvalidInput.
     """
     if not run.part_of:
         refuse_unserved(world, plugins)
     yield from _observing_plugins(run, world, plugins, recorder)
     for plugin in plugins.loaded:
-        if "observers" in plugin.hooks and (not plugin.is_engine or plugin.name == run.engine):
-            options = {}
-            for option in options_of(plugin, world):
-                name = option.setting.name
-                for secret in option.secrets:
-                    recorder.hide(secret)
-                if not option.setting.verbs or run.verb in option.setting.verbs:
-                    options[name] = (
-                        engine_options.get(name, option.value) if plugin.is_engine else option.value
-                    )
-            try:
-                yield from plugin.observers(options, recorder.detail, of_part=bool(run.part_of))
-            except Exception as error:
-                if plugin.is_built_in or isinstance(error, HastewardError):
-                    raise
-                reason = f"observers(): {type(error).__name__}: {error}"
-                yield observer(plugin.name, _Faulty(plugin.name, reason))
+        if "observers" not in plugin.hooks:
+            continue
+        if plugin.is_engine and plugin.name != run.engine:
+            continue
+        options = _observer_options(plugin, run, world, recorder, engine_options)
+        try:
+            yield from plugin.observers(options, recorder.detail, of_part=bool(run.part_of))
+        except Exception as error:
+            if plugin.is_built_in or isinstance(error, HastewardError):
+                raise
+            reason = f"observers(): {type(error).__name__}: {error}"
+            yield observer(plugin.name, _BrokenPluginVeto(plugin.name, reason))
+
+
+def _observer_options(
+    plugin: Plugin, run: RunInfo, world: World, recorder: Recorder, engine_options: Mapping[str, Value]
+) -> dict[str, Value]:
+    """Return the plugin's options that apply to this command, and hide the secrets of all its options."""
+    options = {}
+    for option in options_of(plugin, world):
+        for secret in option.secrets:
+            recorder.hide(secret)
+        if option.setting.verbs and run.verb not in option.setting.verbs:
+            continue
+        name = option.setting.name
+        options[name] = engine_options.get(name, option.value) if plugin.is_engine else option.value
+    return options
 
 
 def _observing_plugins(
     run: RunInfo, world: World, plugins: Plugins, recorder: Recorder
 ) -> Iterator[Observer]:
-    """Loaded anew, so that runs which overlap do not share the state of an observer.
+    """Load the observing plugins again, so that overlapping runs do not share the state of an observer.
 
-    Nobody knows what a broken plugin would have vetoed or kept. A deletion can wait for its repair, and a
-    backup or a restore cannot. The guards of our own plugins are known, and call `Plugins.require`.
+    A broken third-party plugin might have protected data, so it vetoes commands that delete. Other commands
+    only get a warning, because a backup or a restore cannot wait for the fix. The guards of built-in plugins
+    are known, and call `Plugins.require`.
     """
     entries = [entry for entry in world.entry_points() if entry.group == PLUGIN_GROUP]
     reloaded = load(entries)
@@ -68,18 +81,19 @@ def _observing_plugins(
             continue
         if command and command.deletes and broken.origin in installed_origins:
             reason = f"it cannot be loaded, and may protect what would be deleted: {broken.reason}"
-            yield observer(broken.name, _Faulty(broken.name, reason))
+            yield observer(broken.name, _BrokenPluginVeto(broken.name, reason))
         else:
             text = f"the plugin {broken.name} cannot be loaded and is not notified: {broken.reason}"
             recorder.emit(Warned("plugin.broken", text))
     yield from reloaded.observers
 
 
-class _Faulty(ObserverSpec):
-    """Stops the run for a plugin that cannot observe it: by a veto, which the other observers report."""
+class _BrokenPluginVeto(ObserverSpec):
+    """Stands in for a plugin that cannot observe the run. It vetoes the run, which other observers report."""
 
     def __init__(self, name: str, reason: str) -> None:
-        self._name, self._reason = name, reason
+        self._name = name
+        self._reason = reason
 
     @hookimpl
     def before_run(self, run: RunInfo) -> None:
@@ -91,7 +105,7 @@ class _Faulty(ObserverSpec):
 
 
 def check_own_observers(world: World, plugins: Plugins) -> None:
-    """Raise the InvalidInput with which the options of our own plugins would stop every run."""
+    """Raise InvalidInput now if the options of a built-in observer would stop every later run."""
     refuse_unserved(world, plugins)
     for plugin in built_in().loaded:
         if options := {option.setting.name: option.value for option in options_of(plugin, world)}:
@@ -107,9 +121,12 @@ def refuse_unserved(world: World, plugins: Plugins) -> None:
 
 
 def options_of(plugin: Plugin, world: World) -> tuple[Resolved, ...]:
-    """A plugin's options as the command of this process has them, else from the environment and its file."""
-    given, file = (world.settings.all(), world.settings.file) if world.settings else ((), ConfigFile())
-    owner = {"engine" if plugin.is_engine else "plugin": plugin.name}
-    settings = [setting_of(option, **owner) for option in plugin.options]
-    known = {option.setting.name: option for option in given if option.setting in settings}
-    return resolve_job(settings, known, os.environ, file).all()
+    """Resolve a plugin's options: from this process's command, else from the environment and the file."""
+    command_values = world.settings.all() if world.settings else ()
+    file = world.settings.file if world.settings else ConfigFile()
+    if plugin.is_engine:
+        settings = [setting_of(option, engine=plugin.name) for option in plugin.options]
+    else:
+        settings = [setting_of(option, plugin=plugin.name) for option in plugin.options]
+    resolved = {value.setting.name: value for value in command_values if value.setting in settings}
+    return resolve_job(settings, resolved, os.environ, file).all()

@@ -1,4 +1,4 @@
-"""Open a repository, as a request of its own: `Execution.perform` then finds the place to do it."""
+"""A request that only opens a repository, so that `Execution.perform` can run it where a PVC is mounted."""
 
 from __future__ import annotations
 
@@ -18,5 +18,5 @@ class Opening:
     repository: RepositoryRequest
 
     def perform(self, run: Execution) -> RepositoryInfo:
-        """Open it."""
+        """Open the repository."""
         return run.repository(self.repository).open()

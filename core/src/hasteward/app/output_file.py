@@ -16,7 +16,7 @@ from hasteward.domain.errors import InvalidInput, RunFailed
 
 STDOUT = "-"
 #: SQL compresses nearly as well as at 9, in a third of the time
-_LEVEL = 6
+_GZIP_LEVEL = 6
 
 
 class Writer(Protocol):
@@ -36,7 +36,7 @@ class Files(Protocol):
         """Write the file, which appears only if the block ends without an error."""
 
 
-class _Guarded:
+class _CheckedWriter:
     """Converts a failed write to a single clear error."""
 
     def __init__(self, stream: BinaryIO, name: str) -> None:
@@ -49,15 +49,15 @@ class _Guarded:
         except BrokenPipeError as error:
             raise RunFailed("whoever read standard output has stopped", code="output.closed") from error
         except OSError as error:
-            raise _failed(self._name, error) from error
+            raise _write_error(self._name, error) from error
 
 
-def _failed(name: str, error: OSError) -> RunFailed:
+def _write_error(name: str, error: OSError) -> RunFailed:
     return RunFailed(f"{name} cannot be written: {error.strerror}", code="output.failed")
 
 
 def compressed(name: str) -> bool:
-    """Whether the name asks for gzip."""
+    """Return whether the file name asks for gzip."""
     return name.endswith(".gz")
 
 
@@ -101,7 +101,7 @@ def check(name: str, *, force: bool) -> None:
 
 
 def _is_stream(path: Path) -> bool:
-    """Whether it is a character device (``/dev/null``) or a FIFO, which must not be replaced by a file."""
+    """Return whether `path` is a character device or a FIFO, which must not be replaced by a file."""
     try:
         mode = path.stat().st_mode
     except OSError:
@@ -114,49 +114,54 @@ def opened(name: str, run: str, *, force: bool) -> Iterator[Writer]:
     """Write to `name`. The file appears, complete and synced to disk, only if the block ends without an
     error.
     """
-    del run  # a released argument
+    del run  # unused, but part of the released signature
     if name == STDOUT:
-        yield _Guarded(sys.stdout.buffer, "standard output")
-        with _as_failure("standard output"):
+        yield _CheckedWriter(sys.stdout.buffer, "standard output")
+        with _converting_errors("standard output"):
             sys.stdout.buffer.flush()
         return
     path = Path(name)
     if _is_stream(path):
-        with _as_failure(name):
+        with _converting_errors(name):
             stream = path.open("wb")
         with stream:
-            yield from _filled(stream, name)
+            yield from _yield_writer(stream, name)
         return
     # a stack, because an OSError of the caller's block is not a failure of this file
     with contextlib.ExitStack() as stack:
-        with _as_failure(name):
+        with _converting_errors(name):
             file = stack.enter_context(atomic_file(path, replace=force))
-        yield from _filled(file, name)
-        with _as_failure(name):
+        yield from _yield_writer(file, name)
+        with _converting_errors(name):
             stack.close()
 
 
-def _filled(file: BinaryIO, name: str) -> Iterator[Writer]:
+def _yield_writer(file: BinaryIO, name: str) -> Iterator[Writer]:
+    """Yield one writer for `file`, which compresses if `name` ends with ``.gz``.
+
+    The gzip trailer is written only if the caller's block succeeds.
+    """
     if not compressed(name):
-        yield _Guarded(file, name)
+        yield _CheckedWriter(file, name)
         return
     inner = Path(name).name.removesuffix(".gz")
-    packer = gzip.GzipFile(inner, "wb", compresslevel=_LEVEL, fileobj=file, mtime=0)
+    packer = gzip.GzipFile(inner, "wb", compresslevel=_GZIP_LEVEL, fileobj=file, mtime=0)
     try:
-        yield _Guarded(cast("BinaryIO", packer), name)
+        yield _CheckedWriter(cast("BinaryIO", packer), name)
     except BaseException:
         # its finalizer would write the end of a file that is being thrown away
         packer.fileobj = None  # type: ignore[assignment]  # as its own close() does
         raise
-    with _as_failure(name):
+    with _converting_errors(name):
         packer.close()
 
 
 @contextlib.contextmanager
-def _as_failure(name: str) -> Iterator[None]:
+def _converting_errors(name: str) -> Iterator[None]:
+    """Convert an OSError in the block to an error that names the output file."""
     try:
         yield
     except FileExistsError:
         raise InvalidInput(f"{name} exists", hint="choose another name", code="output.exists") from None
     except OSError as error:
-        raise _failed(name, error) from error
+        raise _write_error(name, error) from error

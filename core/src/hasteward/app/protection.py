@@ -13,7 +13,11 @@ if TYPE_CHECKING:
 
 
 def store_protections(run: Execution, request: RepositoryRequest, purpose: str) -> list[StoreProtection]:
-    """Their answers. Any bucket may have locks and versions, so `purpose` is refused if nobody can ask it."""
+    """Ask the plugins how the repository's store protects its files.
+
+    Any S3 bucket may have object locks and versions, so the operation that `purpose` names is refused if the
+    s3 plugin is not available to check.
+    """
     if is_s3(request.location):
         run.plugins.require("s3", purpose)
     return run.plugins.collect("store_protection", run=run, request=request)

@@ -13,8 +13,8 @@ from hasteward.app.results import PlanData, WarningData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Warned
 
 
-def _nobody(_what: object) -> None:
-    """The default: nothing is reported."""
+def _ignore(_what: object) -> None:
+    """Do nothing; the default callback."""
 
 
 class Recorder:
@@ -27,23 +27,23 @@ class Recorder:
         self._command = command
         self._run = run
         self._now = now
-        self._about: dict[str, int] = {}
+        self._estimated_totals: dict[str, int] = {}
         self._lock = threading.RLock()
         self._hidden = Secrets()
         self.warnings: list[WarningData] = []
         self.plan: PlanData | None = None
         self.record = RecentLines()
         #: called for every phase; must not block
-        self.on_phase: Callable[[PhaseStarted], None] = _nobody
+        self.on_phase: Callable[[PhaseStarted], None] = _ignore
         #: called for every event; must not block
-        self.on_line: Callable[[Line], None] = _nobody
+        self.on_line: Callable[[Line], None] = _ignore
 
     def emit(self, event: Event) -> None:
         """Record an event."""
         # a closed terminal must not end a backup, and the caller may be the thread that renews the Lease
         with self._lock, contextlib.suppress(OSError, ValueError):
             if isinstance(event, Progress):
-                event = self._estimated(event)
+                event = self._with_estimate(event)
             elif isinstance(event, Warned):
                 self.warnings.append(WarningData(event.code, event.text))
                 del self.warnings[: -self.record.limit]
@@ -62,32 +62,32 @@ class Recorder:
 
     def reset_estimates(self) -> None:
         """Forget the estimates, before other work whose phases may have the same names."""
-        self._about.clear()
+        self._estimated_totals.clear()
 
     def show(self, event: Event, line: Line) -> None:
         """Show an event. `line` is its JSON form."""
 
     def close(self) -> None:
-        """Called after the last event, before the answer."""
+        """Finish showing events. Called after the last event, before the answer is printed."""
 
     def hide(self, secret: str) -> None:
         """Hide a secret in the report."""
         self._hidden.hide(secret)
 
     def clean(self, text: str) -> str:
-        """The text without secrets, for a file."""
+        """Return the text with all known secrets hidden."""
         return self._hidden(text)
 
     def advice(self, hint: str) -> list[str]:
-        """The hint of an error, as lines for people."""
+        """Format the hint of an error as lines for people."""
         return [f"hint: {line}" for line in hint.splitlines()]
 
     def detail(self, text: str) -> None:
         """Show a detail to users who want to know more. It is not part of the report."""
 
-    def _estimated(self, event: Progress) -> Progress:
+    def _with_estimate(self, event: Progress) -> Progress:
         """Add the last estimate for the phase, because the code that counts bytes does not know it."""
         if event.about is not None:
-            self._about[event.phase] = event.about
+            self._estimated_totals[event.phase] = event.about
             return event
-        return Progress(event.phase, event.done, self._about.get(event.phase), event.share)
+        return Progress(event.phase, event.done, self._estimated_totals.get(event.phase), event.share)

@@ -1,4 +1,4 @@
-"""What commands need that ask about a recovery, and may have no repository."""
+"""Query point-in-time recovery for commands that may have no repository."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 def up_to_now(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
 ) -> RecoveryOptions:
-    """Options without a target. The repository is opened only if the engine asks for backups."""
+    """Return recovery options without a target. The repository is opened only if the engine needs backups."""
 
     def backups() -> Iterable[RestoreSource]:
         from hasteward.pipelines.cluster_history import ClusterHistory
@@ -43,18 +43,23 @@ def up_to_now(
 def check_window(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None = None
 ) -> Check | None:
-    """From when to when a recovery is possible, or why not. None for data that has no logs."""
+    """Return a check that states the window of point-in-time recovery, or why there is no window.
+
+    Returns None for data that has no transaction logs.
+    """
     try:
-        engine, options = run.engine(request), up_to_now(run, request, repository)
+        engine = run.engine(request)
+        options = up_to_now(run, request, repository)
         if not engine.supports("recovery_window"):
             return None
         context = run.context(request)
         window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
     except Refused as refusal:
         is_off = refusal.code == "recovery.off"
-        state, verdict = ("is off", Verdict.OK) if is_off else ("needs attention", Verdict.WARNING)
-        return Check("recovery", f"point-in-time recovery {state}: {refusal.message}", verdict, refusal.hint)
-    except Exception as failure:  # noqa: BLE001  it must not cost the rest of a triage
+        state = "is off" if is_off else "needs attention"
+        status = Verdict.OK if is_off else Verdict.WARNING
+        return Check("recovery", f"point-in-time recovery {state}: {refusal.message}", status, refusal.hint)
+    except Exception as failure:  # noqa: BLE001  the rest of a triage must still be reported
         error = known(failure)
         return Check(
             "recovery", f"the recovery window is not known: {error.message}", Verdict.SKIPPED, error.hint

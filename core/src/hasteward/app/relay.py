@@ -1,4 +1,4 @@
-"""Pass what a run reports on to another process: from a job's child, or from the Job that mounts a claim."""
+"""Forward a run's events to another process: from a job's child process, or from a Job that mounts a PVC."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Detail:
 
 
 class Relay:
-    """The reporter of such a run. It calls `send` with what `replay` takes at the other end."""
+    """A reporter that passes everything to `send`. The receiving process hands each message to `replay`."""
 
     def __init__(self, send: Callable[[Event | Hidden | Detail], None]) -> None:
         self._send = send

@@ -38,12 +38,15 @@ _CATEGORIES: tuple[tuple[type[HastewardError], str], ...] = (
 
 
 def category(error: HastewardError) -> str:
-    """The category of an error, which is stable."""
+    """Return the stable category of an error, for the JSON answer."""
     if error.code == "internal":
         return "internal"
     if error.exit_code == ExitCode.USAGE:
         return "user"
-    return next((word for kind, word in _CATEGORIES if isinstance(error, kind)), "failed")
+    for error_class, name in _CATEGORIES:
+        if isinstance(error, error_class):
+            return name
+    return "failed"
 
 
 def known(error: Exception) -> HastewardError:
@@ -67,12 +70,12 @@ def known(error: Exception) -> HastewardError:
 
 
 def error_data(error: HastewardError) -> ErrorData:
-    """Convert an error."""
+    """Convert an error to its form in the JSON answer."""
     return ErrorData(error.code, category(error), error.message, error.hint, error.retryable)
 
 
 def errors_of(error: HastewardError | None, data: Any) -> tuple[ErrorData, ...]:
-    """The error that has ended a run, or else those within its result."""
+    """Return the error that has ended a run, or else the errors of the failed parts of its result."""
     return (error_data(error),) if error else tuple(getattr(data, "errors_within", ()))
 
 
@@ -87,7 +90,7 @@ def envelope(
     error: HastewardError | None,
     data: Any,
 ) -> Envelope:
-    """The envelope of a JSON answer."""
+    """Build the envelope of a JSON answer."""
     return Envelope(
         schema_version=SCHEMA_VERSION,
         command=command,
@@ -102,7 +105,7 @@ def envelope(
     )
 
 
-def report(made: Envelope, lines: Sequence[Line]) -> str:
-    """The run report as JSON text: the envelope, and every event."""
-    fields = {name: getattr(made, name) for name in Envelope.__slots__}
+def report(answer: Envelope, lines: Sequence[Line]) -> str:
+    """Return the run report as JSON text: the envelope, and every event."""
+    fields = {name: getattr(answer, name) for name in Envelope.__slots__}
     return dumps(Report(**fields, events=tuple(lines)), indent=2) + "\n"

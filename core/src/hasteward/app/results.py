@@ -88,7 +88,7 @@ class PlanData(Result):
     verb: str = "replaces"
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
+        """Return the plan as facts for a Job's termination message, which the operator reads."""
         return {
             "token": self.token,
             "title": self.title,
@@ -108,7 +108,7 @@ class ClusterData(Result):
 
     @classmethod
     def of(cls, cluster: ClusterRef) -> ClusterData:
-        """Convert a reference."""
+        """Convert a cluster reference to its form in a JSON result."""
         return cls(cluster.engine, cluster.namespace, cluster.name)
 
 

@@ -1,4 +1,4 @@
-"""Check before a run that the repository opens, the API server answers, and our rights are sufficient.
+"""Check before a run that the repository opens, the API server answers, and RBAC permits the run.
 
 Without this, an engine would notice a broken kubeconfig only while it reads the cluster, and report members
 that it could not read.
@@ -28,12 +28,12 @@ if TYPE_CHECKING:
     from hasteward.ports.repository import Repository
     from hasteward.ports.request import ClusterRequest
 
-#: where the required rights are documented
+#: where the required permissions are documented
 GRANT = "grant them (see the Role in run-without-cluster-admin)"
 #: core holds a Lease on the cluster while one of these is used
 _LEASED = (Capability.DUMP, Capability.RESTORE, Capability.HEAL, Capability.NATIVE)
 _LEASE_VERBS = ("get", "create", "update")
-#: the rights for a scratch server in its own namespace; deploy/verify grants them
+#: the permissions for a scratch server in its own namespace; deploy/verify grants them
 SCRATCH = (
     *(Right(verb, "", "pods") for verb in ("list", "get", "create", "delete")),
     *(Right(verb, "", "pods", "exec") for verb in ("get", "create")),
@@ -44,8 +44,13 @@ _JOURNAL_VERBS = ("get", "create", "update", "delete")
 
 
 def rights(info: EngineInfo, *capabilities: Capability, leased: bool = True) -> tuple[Right, ...]:
-    """All rights that these capabilities need: those of the engine and those of core."""
-    needed = [right for capability in capabilities for right in info.rights.get(capability, ())]
+    """Return the RBAC permissions that the engine and core need for these capabilities.
+
+    `leased` is False for a run that takes no Lease.
+    """
+    needed: list[Right] = []
+    for capability in capabilities:
+        needed.extend(info.rights.get(capability, ()))
     if leased and any(capability in _LEASED for capability in capabilities):
         needed += [Right(verb, LEASES.group, LEASES.plural) for verb in _LEASE_VERBS]
     if Capability.HEAL in capabilities:
@@ -54,15 +59,13 @@ def rights(info: EngineInfo, *capabilities: Capability, leased: bool = True) -> 
 
 
 def missing_rights(kubernetes: Kubernetes, namespace: str, wanted: Iterable[Right]) -> list[str]:
-    """The rights that we do not have in `namespace`, in the notation of RBAC. Raises the Api* errors."""
-    return [
-        str(right)
-        for right in wanted
-        # RBAC does not distinguish versions
-        if not kubernetes.may(
-            right.verb, Resource(right.group, "", right.resource), namespace, right.subresource
-        )
-    ]
+    """Return the `wanted` permissions that we lack in `namespace`, as text. Raises the Api* errors."""
+    missing = []
+    for right in wanted:
+        resource = Resource(right.group, "", right.resource)  # RBAC does not distinguish versions
+        if not kubernetes.may(right.verb, resource, namespace, right.subresource):
+            missing.append(str(right))
+    return missing
 
 
 def connect(kubernetes: Kubernetes, namespace: str) -> None:
@@ -70,17 +73,21 @@ def connect(kubernetes: Kubernetes, namespace: str) -> None:
     try:
         kubernetes.may("list", PODS, namespace)
     except ApiForbidden:
-        # the server has answered, even if we may not ask for our rights
+        # the server has answered, even if we may not ask for our permissions
         return
 
 
-def _missing(
+def _describe_missing(
     run: Execution, request: ClusterRequest, engine: Engine, *capabilities: Capability, leased: bool = True
 ) -> str:
-    """Check the API, and return the missing rights as text; "" if there are none, or if we may not ask."""
+    """Check that the API server answers, and return a message that lists the missing permissions.
+
+    Returns "" if none is missing, if we may not ask, or if the cluster is reached by ``--via``.
+    """
     if request.via is not None:
         return ""
-    kubernetes, namespace = run.kubernetes(request.access), request.cluster.namespace
+    kubernetes = run.kubernetes(request.access)
+    namespace = request.cluster.namespace
     connect(kubernetes, namespace)
     try:
         needed = [right for right in rights(engine.info, *capabilities, leased=leased) if right.always]
@@ -91,8 +98,8 @@ def _missing(
 
 
 def warn(run: Execution, request: ClusterRequest, engine: Engine, capability: Capability) -> None:
-    """Warn about missing rights, and continue without them."""
-    if missing := _missing(run, request, engine, capability):
+    """Warn about missing RBAC permissions, for a command that can continue without them."""
+    if missing := _describe_missing(run, request, engine, capability):
         run.warn("permission.missing", f"{missing}; for a complete report, {GRANT}")
 
 
@@ -104,12 +111,12 @@ def require(
     repository: Repository | None = None,
     leased: bool = True,
 ) -> None:
-    """Check the API, our rights, and the repository if there is one. Changes nothing.
+    """Check the API server, our permissions, and the repository if there is one. Changes nothing.
 
     `leased` is False for a run that takes no Lease.
     """
     try:
-        if missing := _missing(run, request, engine, *capabilities, leased=leased):
+        if missing := _describe_missing(run, request, engine, *capabilities, leased=leased):
             hint = f"{GRANT}, then: hasteward doctor -n {request.cluster.namespace}"
             raise PermissionDenied(missing, hint=hint, code="permission.missing")
     except HastewardError:
@@ -124,10 +131,10 @@ def require(
 
 
 def require_scratch(run: Execution, request: ClusterRequest, namespace: str) -> None:
-    """Check the rights for a scratch server, if it will run in a namespace."""
+    """Raise PermissionDenied if we may not run a scratch server in `namespace`; "" skips the check."""
     if not namespace:
         return
-    with contextlib.suppress(ApiForbidden):  # we may have the rights, but not the right to ask
+    with contextlib.suppress(ApiForbidden):  # we may have the permissions without being allowed to ask
         missing = missing_rights(run.kubernetes(request.access), namespace, SCRATCH)
         if missing:
             raise PermissionDenied(

@@ -28,6 +28,8 @@ class Request(Protocol):
 
 
 class _ForwardingRecorder(Recorder):
+    """A recorder that also passes events, secrets and details to the caller's reporter."""
+
     def __init__(self, run: Execution, reporter: Reporter | None) -> None:
         super().__init__(run.command, run.run.id, now=run.clock.now)
         self._reporter = reporter
@@ -64,21 +66,26 @@ def run(
     Installed plugins observe the run and can veto it, as do `observers`. `part_of` and `asked_by` are passed
     to them in `RunInfo`; `run_id` is by default a new one.
     """
-    cluster, also = getattr(request, "cluster", None), tuple(observers)
-    about, options = getattr(request, "about", ("", "", "")), getattr(request, "engine_options", {})
+    cluster = getattr(request, "cluster", None)
+    extra_observers = tuple(observers)
+    about = getattr(request, "about", ("", "", ""))
+    options = getattr(request, "engine_options", {})
     if isinstance(cluster, ClusterRequest):
-        ref, options = cluster.cluster, cluster.options
+        options = cluster.options
+        ref = cluster.cluster
         about = ref.engine, ref.namespace, ref.name
     execution = Execution(
         request.command,
         world or World(),
         confirmation or Confirmation(),
-        recorder=lambda made: _ForwardingRecorder(made, reporter),
-        observers=(lambda: also) if also else None,
+        recorder=lambda new_execution: _ForwardingRecorder(new_execution, reporter),
+        observers=(lambda: extra_observers) if extra_observers else None,
         about=lambda: about,
         run_id=run_id,
     )
-    execution.part_of, execution.asked_by, execution.engine_options = part_of, asked_by, options
+    execution.part_of = part_of
+    execution.asked_by = asked_by
+    execution.engine_options = options
 
     def act() -> tuple[Any, ExitCode]:
         data = request.perform(execution)

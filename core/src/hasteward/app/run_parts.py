@@ -1,4 +1,4 @@
-"""Gather the facts in the answer of a command, and make parts for observers of their verdict."""
+"""Split the answer of a command into the parts that observers report: its own outcome, and its findings."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from hasteward.scheduling.verdict import DAMAGED, FULL, GAP, SPACE, Reason, verd
 
 @dataclass(frozen=True, slots=True)
 class Assignment:
-    """What a command or a job was to do. `key` is the same whenever it is done.
+    """The work that a command or a job was to do. `key` is the same in every run of this work.
 
-    `name` and `repository` are the names that people know; `cluster`, `location` and `selection` tell the
-    data from other data. `advice` turns a hint into lines, with commands that lead to this data. `again` is
-    the command after a failure that suggests none.
+    `name` and `repository` are display names; `cluster`, `location` and `selection` identify the data.
+    `advice` formats a hint as lines, with commands that address this data. `again` is the command to suggest
+    after an error whose hint has no command. `succeeded` is the time of the last success.
     """
 
     key: str
@@ -39,82 +39,122 @@ class Assignment:
 
     @property
     def subject(self) -> str:
-        """Which data, for people."""
+        """The name of the data in the title of a notification."""
         return self.name or self.repository
 
     def completed(self, command: str) -> str:
-        """The command with the flags that lead to this data."""
-        return self.advice(command)[0].partition(": ")[2]
+        """Add the flags that address this data to a suggested command."""
+        _label, _, full_command = self.advice(command)[0].partition(": ")
+        return full_command
 
 
 def failing(key: str) -> str:
-    """The `job` of a job's own failure, which does not stand any longer than the job's history has it."""
+    """Return the value of `RunPart.job` for the failure of the job `key` itself.
+
+    Unlike the job's findings, this alarm applies only while the job's history shows the failure.
+    """
     return f"{key} failing"
 
 
 def gap_key(gap_id: str) -> str:
-    """The key of a gap's part, whoever has found the gap."""
+    """Return the key of a gap's alarm, which is the same whichever command has found the gap."""
     return f"gap {gap_id}"
 
 
 def damage_key(location: str) -> str:
-    """The key of the part for a damaged repository, whoever has found the damage."""
+    """Return the key of a damaged repository's alarm, which is the same whichever command raises it."""
     return f"damage {location}"
 
 
 def gaps_of(answer: Envelope) -> tuple[BackupGap, ...]:
-    """Those that the command has stored or accepted."""
+    """Return the gaps that a `backup` has stored or an `accept` has accepted; none for other commands."""
     return tuple(getattr(answer.data, "gaps", ())) if answer.command in {"backup", "accept"} else ()
 
 
 def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
-    """The part of the work itself, then what it has found."""
-    series, damage = f"{work.cluster} {work.location} {work.selection}", damage_key(work.location)
-    job, topic = work.key if work.is_job else "", titled(work.subject, answer.command)
-    own, facts = RunPart(work.key, topic), list(_findings(work, answer))
+    """Return the parts for observers: the outcome of the work itself, then its findings.
+
+    Findings are gaps, damage to the repository, a lack of space and dropped databases.
+    """
+    job = work.key if work.is_job else ""
+    topic = titled(work.subject, answer.command)
+    outcome = RunPart(work.key, topic)
+    facts = list(_findings(work, answer))
     if not answer.success:
-        facts.insert(0, failure := _failure(work, answer))
-        own = replace(own, error=failure.code, text=(topic, failure.cause), kind="explained")
-    found = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
-    is_check = answer.command == "check"
+        failure = _failure(work, answer)
+        facts.insert(0, failure)
+        outcome = replace(outcome, error=failure.code, text=(topic, failure.cause), kind="explained")
+    findings = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
     for reason in verdict(facts, answer.timestamp):
         if reason.about == GAP:
             part = reason_part(work.subject, replace(reason, next=work.completed(reason.next)))
-            found.append(replace(part, key=gap_key(reason.item), scope=series, job=job))
+            findings.append(replace(part, key=gap_key(reason.item), scope=_series_scope(work), job=job))
         elif reason.code == DAMAGED:
-            part = _of_repository(work, reason)
-            found.append(replace(part, key=damage, scope=damage, job=job if is_check else ""))
+            key = damage_key(work.location)
+            checking_job = job if answer.command == "check" else ""
+            findings.append(replace(_repository_part(work, reason), key=key, scope=key, job=checking_job))
         elif reason.about == SPACE:
-            # it is never "well again": after a small backup, the lack of a warning proves nothing
-            found.append(_of_repository(work, reason))
+            # never reported as resolved: after a small backup, the lack of a warning proves nothing
+            findings.append(_repository_part(work, reason))
         else:
-            own = replace(reason_part(work.subject, reason), key=work.key, job=job and failing(job))
+            part = reason_part(work.subject, reason)
+            outcome = replace(part, key=work.key, job=failing(job) if job else "")
+    findings.extend(_dropped_database_notices(work, answer))
+    return [replace(outcome, topic=topic, covers=_checked_scopes(work, answer)), *findings]
+
+
+def _series_scope(work: Assignment) -> str:
+    """Return the `RunPart.scope` that identifies this work's series of backups."""
+    return f"{work.cluster} {work.location} {work.selection}"
+
+
+def _dropped_database_notices(work: Assignment, answer: Envelope) -> Iterator[RunPart]:
     for warning in answer.warnings:
         if warning.code == "backup.dropped":
-            said = "a database was dropped", warning.message, work.completed("hasteward get backups")
-            found.append(replace(notice_part(work.subject, warning.code, *said), scope=series))
-    covers = (series,) if _knows_gaps(answer) else (damage,) if is_check and answer.success else ()
-    return [replace(own, topic=topic, covers=covers), *found]
+            notice = notice_part(
+                work.subject,
+                warning.code,
+                summary="a database was dropped",
+                text=warning.message,
+                command=work.completed("hasteward get backups"),
+            )
+            yield replace(notice, scope=_series_scope(work))
 
 
-def _of_repository(work: Assignment, reason: Reason) -> RunPart:
+def _checked_scopes(work: Assignment, answer: Envelope) -> tuple[str, ...]:
+    """Return the scopes that the run has fully checked: alarms there are resolved unless found again."""
+    if _lists_all_gaps(answer):
+        return (_series_scope(work),)
+    if answer.command == "check" and answer.success:
+        return (damage_key(work.location),)
+    return ()
+
+
+def _repository_part(work: Assignment, reason: Reason) -> RunPart:
+    """Build the alarm for a problem of the whole repository, not of one cluster."""
     return reason_part(reason.repository, replace(reason, next=work.for_repository(reason.next)))
 
 
-def _knows_gaps(answer: Envelope) -> bool:
-    """Only an ordinary backup that was compared, and names all its gaps, shows that one has closed."""
+def _lists_all_gaps(answer: Envelope) -> bool:
+    """Return whether the answer is of an ordinary backup that was compared and lists all its gaps.
+
+    Only such a backup proves that an earlier gap has closed.
+    """
     is_saved = answer.command == "backup" and getattr(answer.data, "type", "") == "backup"
     return is_saved and all(gap.accepted or gap.code not in {NOT_COMPARED, MORE} for gap in gaps_of(answer))
 
 
 def _failure(work: Assignment, answer: Envelope) -> FailedRun:
-    code, cause = "job.failed" if work.is_job else "run.failed", f"it ended with exit code {answer.exit_code}"
+    """Describe a failed run for a notification, with its cause, a hint and exactly one command to run."""
+    code = "job.failed" if work.is_job else "run.failed"
+    cause = f"it ended with exit code {answer.exit_code}"
     lines: list[str] = []
     if answer.errors:
-        code, cause = answer.errors[0].code, "; ".join(error.message for error in answer.errors)
+        code = answer.errors[0].code
+        cause = "; ".join(error.message for error in answer.errors)
         lines = work.advice(answer.errors[0].hint)
     commands = [line for line in lines if line.startswith("next: ")]
-    if commands[1:]:
+    if len(commands) > 1:
         lines = lines[: lines.index(commands[0])]  # the rest explains the other commands
     hint = "\n".join(line.removeprefix("hint: ") for line in lines if line not in commands)
     hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
@@ -125,6 +165,7 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
 
 
 def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
+    """Yield the problems that the answer reveals: open gaps, and a damaged or nearly full repository."""
     gaps = gaps_of(answer)
     if answer.command == "backup" and any(not gap.accepted for gap in gaps):
         yield Gaps(work.repository, gaps, "")
@@ -135,6 +176,5 @@ def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
             # only the command in the warning says which target of a copy it is
             text, _, remedy = warning.message.partition("; ")
             flags = remedy.partition("hasteward prune ")[2].removesuffix("--dry-run").strip()
-            yield NearlyFull(
-                f"copy of {work.repository}" if answer.command == "copy" else work.repository, text, flags
-            )
+            repository = f"copy of {work.repository}" if answer.command == "copy" else work.repository
+            yield NearlyFull(repository, text, flags)

@@ -17,17 +17,17 @@ if TYPE_CHECKING:
     from hasteward.ports.request import RepositoryRequest
 
 #: with room for this many times what a run has added, the snapshots are not listed
-_PLENTY = 100
+_AMPLE_SPACE_FACTOR = 100
 
 
 @dataclass(frozen=True, slots=True)
 class Measuring:
-    """A request of its own, so that a claim is measured where it is mounted."""
+    """Measure a repository's space. This is a request, so that it can run where a PVC is mounted."""
 
     repository: RepositoryRequest
 
     def perform(self, run: Execution) -> tuple[Space, int] | None:
-        """The space and the expected growth; None if the storage does not tell its space."""
+        """Return the space and the expected growth; None if the storage does not report its space."""
         repository = run.repository(self.repository)
         disk: Disk | None = getattr(repository, "disk", None)
         space = disk.space() if disk else None
@@ -35,12 +35,16 @@ class Measuring:
 
 
 def after_writing(run: Execution, request: RepositoryRequest, repository: Repository, added: int) -> None:
-    """Keep the reserve, and warn if the repository will soon be full. Never fails the run."""
+    """Keep the disk's reserve, and warn if the repository will soon be full. Never fails the run.
+
+    `added` is the number of bytes that the run has written.
+    """
     disk: Disk | None = getattr(repository, "disk", None)
     if disk is None:
         return
     disk.keep_reserve()
-    if not (space := disk.space()) or not shortage(space, _PLENTY * added):
+    space = disk.space()
+    if not space or not shortage(space, _AMPLE_SPACE_FACTOR * added):
         return
     with suppress(HastewardError):
         if reason := shortage(space, expected_growth(repository.snapshots(), run.clock.now())):
@@ -49,7 +53,7 @@ def after_writing(run: Execution, request: RepositoryRequest, repository: Reposi
 
 
 def remedy(request: RepositoryRequest) -> str:
-    """What to do about a shortage."""
+    """Return the advice for a nearly full repository, with a ``prune --dry-run`` command."""
     by_policy = ("--by-policy",) if request.name.startswith("kubernetes:") else ()
     prune = command_for(request.location, request.words, "prune", *by_policy, "--dry-run")
     return f"enlarge it, or see what a prune would remove: {prune}"

@@ -18,12 +18,12 @@ from hasteward.kit.xdg import xdg_path
 
 
 def state_folder(name: str) -> Path | None:
-    """The folder for one kind of state, which may not exist yet; None without a home."""
+    """Return the folder for one kind of state, which may not exist yet; None without a home directory."""
     return xdg_path(os.environ, "STATE", f"hasteward/{name}")
 
 
 def unwritable(folder: Path, error: OSError) -> DependencyError:
-    """The error for a state folder that cannot be written."""
+    """Return the error for a state folder that cannot be written."""
     return DependencyError(
         f"cannot write to {folder}: {error.strerror}",
         hint="set XDG_STATE_HOME to a folder that can be written, and is kept",
@@ -32,14 +32,14 @@ def unwritable(folder: Path, error: OSError) -> DependencyError:
 
 
 class StateFile:
-    """A JSON document in the folder `kind`, found by the texts of `key`."""
+    """A JSON document in the state folder `kind`. Its file name is a hash of `key`."""
 
     def __init__(self, kind: str, *key: str) -> None:
         self._folder = state_folder(kind)
         self._name = hashlib.sha256(json.dumps(key).encode()).hexdigest()[:32]
 
     def path(self) -> Path:
-        """Its path, in a folder that exists. Raises DependencyError."""
+        """Return the file's path, and create its folder if necessary. Raises DependencyError."""
         if self._folder is None:
             raise DependencyError(
                 "there is no folder for hasteward's state",
@@ -54,7 +54,7 @@ class StateFile:
 
     @contextmanager
     def locked(self) -> Iterator[None]:
-        """Wait until nobody else is in this block. Raises DependencyError."""
+        """Hold an exclusive lock on the document, waiting for it if necessary. Raises DependencyError."""
         path = self.path().with_suffix(".lock")
         try:
             file = path.open("ab")
@@ -65,11 +65,11 @@ class StateFile:
             yield
 
     def read(self) -> dict[str, Any]:
-        """The document; empty if it is missing or damaged."""
-        return read_json(self._folder and self._folder / self._name)
+        """Return the document; empty if it is missing or damaged."""
+        return read_json(self._folder / self._name if self._folder else None)
 
     def write(self, document: object) -> None:
-        """Replace it atomically. Raises DependencyError."""
+        """Replace the document atomically. Raises DependencyError."""
         path = self.path()
         try:
             with atomic_file(path) as file:

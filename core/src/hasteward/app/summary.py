@@ -43,30 +43,33 @@ class Summary:
     hint: str = ""
 
 
-def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
-    """Summarize an answer. `clean` removes secrets from a text."""
-    error = made.errors[0] if made.errors else None
-    facts = dict(made.data.summarize()) if isinstance(made.data, Result) else {}
+def summary_of(answer: Envelope, clean: Callable[[str], str]) -> Summary:
+    """Summarize an answer for a Job's termination message. `clean` removes secrets from a text."""
+    error = answer.errors[0] if answer.errors else None
+    facts = dict(answer.data.summarize()) if isinstance(answer.data, Result) else {}
     if "token" in facts:
-        # whoever confirms a plan must see them
-        facts["warnings"] = [one.message for one in made.warnings]
-    if any(warning.code == "repository.space" for warning in made.warnings):
+        # whoever confirms a plan must see the warnings
+        facts["warnings"] = [warning.message for warning in answer.warnings]
+    if any(warning.code == "repository.space" for warning in answer.warnings):
         facts["nearlyFull"] = True
     return Summary(
-        made.command,
-        made.run_id,
-        ExitCode(made.exit_code),
-        made.timestamp,
-        made.timestamp + timedelta(milliseconds=made.duration_ms),
-        error.code if error else "",
-        clean(error.message) if error else "",
-        _each_text(facts, clean),
-        clean(error.hint) if error and not facts else "",
+        command=answer.command,
+        run=answer.run_id,
+        status=ExitCode(answer.exit_code),
+        begun=answer.timestamp,
+        ended=answer.timestamp + timedelta(milliseconds=answer.duration_ms),
+        error=error.code if error else "",
+        message=clean(error.message) if error else "",
+        facts=_map_strings(facts, clean),
+        hint=clean(error.hint) if error and not facts else "",
     )
 
 
 def text_of(summary: Summary) -> str:
-    """The summary as JSON of at most `LIMIT` bytes. Long texts and lists are shortened with an ellipsis."""
+    """Encode the summary as JSON of at most `LIMIT` bytes.
+
+    Long texts and lists are shortened with an ellipsis. If that is not enough, the facts are left out.
+    """
     document = {
         "command": summary.command,
         "run": summary.run,
@@ -76,54 +79,57 @@ def text_of(summary: Summary) -> str:
         "error": summary.error,
         "message": summary.message,
         "facts": summary.facts,
-    } | ({"hint": summary.hint} if summary.hint else {})
+    }
+    if summary.hint:
+        document["hint"] = summary.hint
     for length in _LENGTHS:
-        text = json.dumps(_cut(document, length), separators=(",", ":"))
+        text = json.dumps(_truncate(document, length), separators=(",", ":"))
         if len(text) <= LIMIT:
             return text
-    return json.dumps(_cut(document | {"facts": {}}, _LENGTHS[-1]), separators=(",", ":"))
+    return json.dumps(_truncate(document | {"facts": {}}, _LENGTHS[-1]), separators=(",", ":"))
 
 
 def parse(text: str) -> Summary | None:
     """Parse the result of `text_of`; None if it is another text, such as the last output of a program."""
     try:
-        found = json.loads(text)
+        document = json.loads(text)
         return Summary(
-            str(found["command"]),
-            str(found["run"]),
-            None if found["exitCode"] is None else ExitCode(found["exitCode"]),
-            datetime.fromisoformat(found["begun"]),
-            datetime.fromisoformat(found["ended"]),
-            str(found["error"]),
-            str(found["message"]),
-            dict(found["facts"]),
-            str(found.get("hint", "")),
+            str(document["command"]),
+            str(document["run"]),
+            None if document["exitCode"] is None else ExitCode(document["exitCode"]),
+            datetime.fromisoformat(document["begun"]),
+            datetime.fromisoformat(document["ended"]),
+            str(document["error"]),
+            str(document["message"]),
+            dict(document["facts"]),
+            str(document.get("hint", "")),
         )
     except (ValueError, KeyError, TypeError):
         return None
 
 
-def _each_text(value: Any, change: Callable[[str], str]) -> Any:
+def _map_strings(value: Any, change: Callable[[str], str]) -> Any:
+    """Apply `change` to every string in a nested value, including the keys of mappings."""
     if isinstance(value, str):
         return change(value)
     if isinstance(value, Mapping):
-        return {change(key): _each_text(one, change) for key, one in value.items()}
-    return [_each_text(one, change) for one in value] if isinstance(value, list | tuple) else value
+        return {change(key): _map_strings(item, change) for key, item in value.items()}
+    return [_map_strings(item, change) for item in value] if isinstance(value, list | tuple) else value
 
 
-def _cut(value: Any, length: int) -> Any:
+def _truncate(value: Any, length: int) -> Any:
     """Shorten texts to `length` characters, and lists to a tenth as many elements."""
-    most = length // 10
+    max_items = length // 10
     if isinstance(value, str):
         return value if len(value) <= length else value[: length - 1] + "…"
     if isinstance(value, Mapping):
-        kept = list(value.items())[: max(most, len(_TOP))]
-        return {_cut(key, length): _cut(one, length) for key, one in kept}
+        kept = list(value.items())[: max(max_items, len(_TOP_LEVEL_KEYS))]
+        return {_truncate(key, length): _truncate(item, length) for key, item in kept}
     if isinstance(value, list | tuple):
-        kept = [_cut(one, length) for one in value[:most]]
-        return kept if len(value) <= most else [*kept, "…"]
+        kept = [_truncate(item, length) for item in value[:max_items]]
+        return kept if len(value) <= max_items else [*kept, "…"]
     return value
 
 
 #: the keys of the document, which are always kept
-_TOP = ("command", "run", "exitCode", "begun", "ended", "error", "message", "facts")
+_TOP_LEVEL_KEYS = ("command", "run", "exitCode", "begun", "ended", "error", "message", "facts")

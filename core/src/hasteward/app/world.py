@@ -59,42 +59,45 @@ class Lazy:
 
 
 def kubernetes(access: Access) -> Kubernetes:
-    """A client of the API server. Raises InvalidInput, DependencyError."""
+    """Create a client of the API server. Raises InvalidInput, DependencyError."""
     from hasteward.adapters.kubernetes.rest import KubernetesApi
 
-    return KubernetesApi(_configured(access).configuration)
+    return KubernetesApi(_client_access(access).configuration)
 
 
 def server_version(access: Access) -> str:
-    """The version of the API server, for example ``v1.31.4``."""
+    """Return the version of the API server, for example ``v1.31.4``."""
     from kubernetes.client import ApiClient, VersionApi
 
-    with ApiClient(_configured(access).configuration) as client:
+    with ApiClient(_client_access(access).configuration) as client:
         return str(VersionApi(client).get_code(_request_timeout=10).git_version)
 
 
-def _configured(access: Access) -> Any:
+def _client_access(access: Access) -> Any:
     from hasteward.adapters.kubernetes.configuration import load as load_access
 
     return load_access(access.kubeconfig, access.context or None)
 
 
 def namespace_of(access: Access) -> str:
-    """The namespace of the kubeconfig's context, as kubectl uses it; empty if it has none."""
+    """Return the namespace of the kubeconfig's context, as kubectl uses it; "" if it has none."""
     from hasteward.adapters.kubernetes.kubeconfig import default_namespace
 
     return default_namespace(access.kubeconfig, access.context or None)
 
 
 def has_kubernetes() -> bool:
-    """Whether this is a pod, or has a kubeconfig."""
+    """Return whether this process runs in a pod or has a kubeconfig."""
     from hasteward.adapters.kubernetes.kubeconfig import is_configured
 
     return is_configured()
 
 
 def processes() -> Host:
-    """Processes on this machine. Lock files are in the state directory, or else in a temporary directory."""
+    """Create the adapter that runs processes on this machine.
+
+    Its lock files are in the state directory, or in a temporary directory if that cannot be written.
+    """
     from hasteward.adapters.host.processes import HostProcesses
     from hasteward.adapters.restic.environment import can_make, temporary_directory
     from hasteward.adapters.restic.known import default_state_file
@@ -107,7 +110,7 @@ def processes() -> Host:
 
 
 def is_out_of_reach(request: RepositoryRequest) -> bool:
-    """Whether the repository is on a claim that is not mounted here."""
+    """Return whether the repository is on a PVC that is not mounted here."""
     if not request.claim:
         return False
     from hasteward.adapters.restic.location import is_mounted_here
@@ -116,7 +119,10 @@ def is_out_of_reach(request: RepositoryRequest) -> bool:
 
 
 def require_in_reach(request: RepositoryRequest) -> None:
-    """Raise InvalidInput if it is: the same path on this machine is another directory."""
+    """Raise InvalidInput if the repository is on a PVC that is not mounted here.
+
+    The same path on this machine would be an unrelated directory.
+    """
     if is_out_of_reach(request):
         raise InvalidInput(
             f"{request.name} is on the PersistentVolumeClaim {request.claim}, which is not mounted at"
@@ -127,7 +133,7 @@ def require_in_reach(request: RepositoryRequest) -> None:
 
 
 def restic(request: RepositoryRequest, secret: Secret) -> Repository:
-    """A restic repository, whose id is compared with the one that was at this location before."""
+    """Create the adapter for a restic repository, pinned to the id last seen at its location."""
     from hasteward.adapters.restic.location import require_mount
     from hasteward.adapters.restic.password import Password
     from hasteward.adapters.restic.program import find_program
@@ -155,26 +161,26 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
 
 
 def known_repositories() -> KnownRepositories:
-    """The repositories that this machine has used."""
+    """Return the record of the repositories that this machine has used."""
     from hasteward.adapters.restic.known import KnownRepositories, default_state_file
 
     return KnownRepositories(default_state_file(os.environ))
 
 
 def forget(location: str) -> None:
-    """Accept whatever repository is found there next."""
+    """Forget the id that is pinned for `location`, so that the next repository there is accepted."""
     known_repositories().forget(location)
 
 
 def known() -> Mapping[str, str]:
-    """The ids of the repositories that this machine has used, by location."""
+    """Return the ids of the repositories that this machine has used, by location."""
     return known_repositories().all()
 
 
 class PinnedRepository:
     """A repository whose id is compared with the one that was at this location before.
 
-    `way_back` returns a hint on how to restore one that was deleted, if that is possible.
+    `way_back` returns a hint on how to recover a deleted repository, if that is possible.
     """
 
     def __init__(
@@ -194,25 +200,26 @@ class PinnedRepository:
         self._info: RepositoryInfo | None = None
 
     def on_missing(self, way_back: Callable[[], str]) -> None:
-        """Set `way_back`."""
+        """Set the function that returns a hint on how to recover a deleted repository."""
         self.way_back = way_back
 
     def open(self) -> RepositoryInfo:
-        """Check that it exists, that the password is correct, and that it is the same one as before."""
+        """Check once that the repository exists, that the password opens it, and that its id is unchanged."""
         if self._info is None:
-            with self._advising():
+            with self._adding_recovery_hint():
                 info = self._repository.open()
                 self._check(self._location, info.id)
             self._info = info
         return self._info
 
     def snapshots(self) -> list[Snapshot]:
-        """Every snapshot with our tags."""
-        with self._advising():
+        """List every snapshot with our tags."""
+        with self._adding_recovery_hint():
             return self._repository.snapshots()
 
     @contextmanager
-    def _advising(self) -> Iterator[None]:
+    def _adding_recovery_hint(self) -> Iterator[None]:
+        """Add the hint on recovery to an error about a missing or replaced repository."""
         try:
             yield
         except RepositoryMissing as error:
@@ -223,7 +230,10 @@ class PinnedRepository:
             raise
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
-        """Create it, and record its id."""
+        """Create the repository, and pin its id.
+
+        Raises Refused if a repository that this machine knows at this location has disappeared.
+        """
         try:
             self._require_new(self._location)
         except Refused:
@@ -261,11 +271,11 @@ class World:
     output: output_file.Files = output_file
     #: these are the real adapters, so a part of a run may be done by another process, which makes its own
     child_processes: bool = False
-    #: those of the command that this process carries out; the options of plugins come from them, for all runs
+    #: the settings of this process's command; all runs take the options of plugins from them
     settings: Settings | None = None
-    #: only the command line looks at this machine: who passes `kubernetes` has one
+    #: only the command line checks for a kubeconfig; other callers are assumed to have an API server
     has_kubernetes: Callable[[], bool] = lambda: True
 
     def plugins(self) -> Plugins:
-        """All installed engines and plugins, including broken ones."""
+        """Return all installed engines and plugins, including those that cannot be loaded."""
         return self.loaded or load(self.entry_points(), self.reserved, after=built_in())
