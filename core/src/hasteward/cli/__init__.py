@@ -1,1 +1,1 @@
-"""The command line: one module per command in `commands`; only `render` prints."""
+"""The command line: parse it, resolve the settings, run a command of `builtin` or a plugin, and print."""

@@ -6,6 +6,7 @@ import contextlib
 import functools
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 from hasteward.cli.command import Command, imported, with_mode
@@ -17,8 +18,10 @@ from hasteward.plugins import Plugins, built_in, installed_entry_points, load, s
 
 
 class Catalog:
-    """`plugins` returns all plugins. It is called only if our own do not answer a question, because looking
-    for entry points takes longer than a quick command.
+    """The commands of all plugins, and their settings.
+
+    `plugins` returns all plugins. It is called only if the built-in plugins do not answer a question, because
+    looking for entry points takes longer than a quick command.
     """
 
     def __init__(self, plugins: Callable[[], Plugins] = built_in) -> None:
@@ -27,36 +30,43 @@ class Catalog:
         self.find = functools.cache(self._import)
 
     def _specs(self) -> Iterator[CommandSpec]:
+        """Yield the built-in commands first, so that a search which ends early loads no other plugins."""
         yield from built_in().commands
         yield from self.plugins().commands
 
     def specs(self) -> dict[str, CommandSpec]:
-        """All commands by name."""
+        """Return the declarations of all commands by name, without importing the commands."""
         return {spec.name: spec for spec in self._specs()}
 
     def spec(self, name: str) -> CommandSpec | None:
-        """The command with this name."""
+        """Return the declaration of the command `name`; None if there is no such command."""
         return next((spec for spec in self._specs() if spec.name == name), None)
 
     def named_by(self, words: list[str]) -> str:
-        """The name of the command that the words begin with, also by an alias; "" if there is none."""
-        typed = {" ".join(words[:1]), " ".join(words[:2])}
-        named = (spec.name for spec in self._specs() if not typed.isdisjoint({spec.name, *spec.aliases}))
-        return next(named, "")
+        """Return the command whose name or alias is the first one or two `words`; "" if there is none."""
+        candidates = {" ".join(words[:1]), " ".join(words[:2])}
+        for spec in self._specs():
+            if candidates & {spec.name, *spec.aliases}:
+                return spec.name
+        return ""
 
     def is_observed(self, words: list[str]) -> bool:
-        """Whether observers are told of the run of this command line."""
+        """Return whether observers are notified when this command line runs."""
         spec = self.spec(self.named_by(words))
         if spec is None:
             return False
-        # only our own commands have several forms, and that of a plugin may fail to be imported
+        # only built-in commands have several forms, and importing a plugin's command may fail
         command = self.find(spec.name) if spec in built_in().commands else None
         return command.form_with(words).observed if command else spec.observed
 
     def is_group(self, word: str) -> bool:
-        """Whether there are commands of two words that begin with this one."""
-        first = next((spec.name for spec in self._specs() if f"{spec.name} ".startswith(f"{word} ")), word)
-        return first != word
+        """Return whether `word` begins two-word commands, as ``get`` does. The first match decides."""
+        for spec in self._specs():
+            if spec.name == word:
+                return False
+            if spec.name.startswith(f"{word} "):
+                return True
+        return False
 
     def target(self, spec: CommandSpec) -> Any:
         """Import the `Command`, or the function of a command."""
@@ -68,36 +78,58 @@ class Catalog:
             ) from error
 
     def _import(self, name: str) -> Command | None:
+        """Import a command, and merge in the modes that other plugins declare under the same name.
+
+        Returns None if the command does not exist, or is a function that parses its arguments itself.
+        """
         spec = self.spec(name)
-        if spec is None or (command := self._declared(spec)) is None:
+        if spec is None:
             return None
-        plugins = () if spec.mode is None else (*built_in().loaded, *self.plugins().loaded)
-        for other in dict.fromkeys(other for plugin in plugins for other in plugin.commands if other.mode):
-            if other.name == name and other.mode and other.mode != spec.mode:
-                command = with_mode(command, other.mode, self._declared(other) or command)
+        command = self._load_command(spec)
+        if command is None or spec.mode is None:
+            return command
+        modes: list[CommandSpec] = []
+        for plugin in (*built_in().loaded, *self.plugins().loaded):
+            modes.extend(other for other in plugin.commands if other.name == name and other not in modes)
+        for other in modes:
+            if other.mode and other.mode != spec.mode:
+                command = with_mode(command, other.mode, self._load_command(other) or command)
         return command
 
-    def _declared(self, spec: CommandSpec) -> Command | None:
+    def _load_command(self, spec: CommandSpec) -> Command | None:
+        """Import the command of `spec`, and fill in its settings, help text and engine.
+
+        Returns None for a function that parses its arguments itself. Raises InvalidInput for a bad option.
+        """
         if spec.context:
             from hasteward.cli.contributed import with_context
 
             command = with_context(spec, lambda: self.target(spec))
-        elif not isinstance(command := self.target(spec), Command):
-            return None
-        engine = "" if spec in built_in().commands or not command.about_cluster else self._engine_of(spec)
-        if problem := next((option.problem for option in command.options if option.problem), ""):
-            raise InvalidInput(
-                f"the command {spec.name!r} of a plugin cannot be loaded: {problem}", code="plugin.command"
-            )
+        else:
+            target = self.target(spec)
+            if not isinstance(target, Command):
+                return None
+            command = target
+        engine = ""
+        if spec not in built_in().commands and command.about_cluster:
+            engine = self._engine_of(spec)
+        for option in command.options:
+            if problem := option.problem:
+                raise InvalidInput(
+                    f"the command {spec.name!r} of a plugin cannot be loaded: {problem}",
+                    code="plugin.command",
+                )
         settings = (*map(setting_of, command.options), *command.settings)
         observed = command.observed if command.plain else spec.observed
         return replace(command, settings=settings, help=spec.help, observed=observed, engine=engine)
 
     def _engine_of(self, spec: CommandSpec) -> str:
-        return next((name for name, one in self.plugins().engines.items() if spec in one.commands), "")
+        """Return the name of the engine that adds this command; "" if no engine does."""
+        return next((name for name, engine in self.plugins().engines.items() if spec in engine.commands), "")
 
     def __getitem__(self, name: str) -> Command:
-        if (command := self.find(name)) is None:
+        command = self.find(name)
+        if command is None:
             self.plugins().require_command(name)
             raise InvalidInput(
                 f"there is no command {name!r}", hint="hasteward --help", code="command.unknown"
@@ -105,68 +137,78 @@ class Catalog:
         return command
 
     def commands(self) -> dict[str, Command]:
-        """Import all commands. One that cannot be imported fails only when it is used."""
-        found = {}
+        """Import all commands. A broken command is left out here, and fails only when it is used."""
+        commands = {}
         for name in self.specs():
             with contextlib.suppress(Exception):
-                found[name] = self[name]
-        return found
+                commands[name] = self[name]
+        return commands
 
     def settings_of(self, name: str) -> list[Setting]:
-        """Every setting that a command accepts, except the options of engines."""
+        """Return every setting that a command accepts, except the options of engines."""
         command = self[name]
         if command.every_setting:
             return self.every_setting()
-        added = plugin_settings(self.plugins()) if command.observed else []
-        own = {one.name for one in command.settings}
-        added = [one for one in added if (not one.verbs or name in one.verbs) and one.name not in own]
-        return list(dict.fromkeys((*command.settings, *BASIC, *added)))
+        settings = [*command.settings, *BASIC]
+        if command.observed:
+            own_names = {setting.name for setting in command.settings}
+            for setting in plugin_settings(self.plugins()):
+                applies = not setting.verbs or name in setting.verbs
+                if applies and setting.name not in own_names:
+                    settings.append(setting)
+        return list(dict.fromkeys(settings))
 
     def every_setting(self) -> list[Setting]:
-        """The settings of all commands; of those with the same name, the first."""
-        own = [one for command in self.commands().values() for one in command.settings]
-        found: dict[str, Setting] = {}
-        for one in (*CLUSTER, *REPOSITORY, *own, *BASIC, *plugin_settings(self.plugins())):
-            found.setdefault(one.name, one)
-        return list(found.values())
+        """Return the settings of all commands. If several have the same name, the first is kept."""
+        of_commands = list(chain.from_iterable(command.settings for command in self.commands().values()))
+        by_name: dict[str, Setting] = {}
+        for setting in (*CLUSTER, *REPOSITORY, *of_commands, *BASIC, *plugin_settings(self.plugins())):
+            by_name.setdefault(setting.name, setting)
+        return list(by_name.values())
 
     def file_settings(self) -> list[Setting]:
-        """What a configuration file may have: also the keys of our plugins that are switched off."""
+        """Return the settings that a configuration file may contain, even for disabled built-in plugins."""
         dormant = self.plugins().dormant()
-        commands = filter(
-            None, (self._declared(spec) for plugin in dormant.loaded for spec in plugin.commands)
-        )
-        theirs = (setting for command in commands for setting in command.settings if setting.in_file)
-        return [*self.every_setting(), *theirs, *plugin_settings(dormant)]
+        settings = self.every_setting()
+        for plugin in dormant.loaded:
+            for spec in plugin.commands:
+                if command := self._load_command(spec):
+                    settings.extend(setting for setting in command.settings if setting.in_file)
+        return settings + plugin_settings(dormant)
 
     def engine_options(self, name: str) -> Mapping[str, tuple[Setting, ...]]:
-        """The options that each engine adds to a command: by default to every command on one cluster."""
+        """Return the options that each engine adds to the command `name`, if it works on one cluster."""
         command = self[name]
         if not command.about_cluster:
             return {}
-        taken = {one.name for one in self.settings_of(name)}
+        taken_names = {setting.name for setting in self.settings_of(name)}
+
+        def is_accepted(option: Setting) -> bool:
+            applies = not option.verbs or name in option.verbs or command.every_setting
+            return applies and option.name not in taken_names
+
         return {
-            engine: tuple(
-                one
-                for one in settings
-                if (not one.verbs or name in one.verbs or command.every_setting) and one.name not in taken
-            )
-            for engine, settings in engine_settings(self.plugins().options).items()
+            engine: tuple(filter(is_accepted, options))
+            for engine, options in engine_settings(self.plugins().options).items()
             if command.engine in {"", engine}
         }
 
 
 def plugin_settings(plugins: Plugins) -> list[Setting]:
-    """The options of all plugins that are no engines."""
-    others = (plugin for plugin in plugins.loaded if not plugin.is_engine)
-    return [setting_of(one, plugin=plugin.name) for plugin in others for one in plugin.options]
+    """Return the options of all plugins except engines, as settings."""
+    settings: list[Setting] = []
+    for plugin in plugins.loaded:
+        if not plugin.is_engine:
+            settings.extend(setting_of(option, plugin=plugin.name) for option in plugin.options)
+    return settings
 
 
 def installed() -> Catalog:
-    """The commands that are installed here, for code that belongs to no run."""
+    """Return the catalog of the installed commands, for code that belongs to no run."""
     return _installed(switched_off())
 
 
 @functools.cache
 def _installed(_off: frozenset[str]) -> Catalog:
+    """Build the catalog once for each set of disabled plugins; the argument is only the cache key."""
     return Catalog(lambda: load(installed_entry_points(), SHARED, after=built_in()))

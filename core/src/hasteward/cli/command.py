@@ -75,8 +75,9 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class PlainForm:
-    """The `command` that runs `unless` this boolean setting is given as a flag. It has only its own settings,
-    so those of the full command are not even read from the environment or the file.
+    """The simpler `command` that runs `unless` a certain flag is given, such as ``diff`` without ``--rows``.
+
+    The settings of the full command are then not even read from the environment or the file.
     """
 
     command: Command
@@ -123,7 +124,7 @@ class Command:
     bare_cluster: bool = False
     #: where no user can be asked, a suggested command with ``--force`` also gets ``--yes``
     confirm_forced: bool = False
-    #: it may find nothing to do, and observers are told only if `run` calls ``inputs.execution.begin()``
+    #: it may find nothing to do, and observers are notified only if `run` calls ``inputs.execution.begin()``
     may_idle: bool = False
     #: the configuration file is not read, so it may be missing or invalid
     without_file: bool = False
@@ -134,40 +135,46 @@ class Command:
     essential: tuple[str, ...] = ()
     #: the global flags that it accepts with a warning if it has no use for them; it refuses the others
     ignores: frozenset[str] = frozenset()
-    #: what it is without a certain flag, as ``diff`` without ``--rows``; each form sets its own `observed`
+    #: its form without a certain flag, as ``diff`` without ``--rows``; each form sets its own `observed`
     plain: PlainForm | None = None
 
     @property
     def about_cluster(self) -> bool:
-        """Whether it works on one cluster, and so accepts the options of engines."""
+        """Whether the command works on one cluster, and so accepts the options of engines."""
         return self.every_setting or {ENGINE, NAME, VIA} <= set(self.settings)
 
     @property
     def reaches_cluster(self) -> bool:
-        """Whether it needs the cluster itself."""
+        """Whether the command connects to the cluster, and does not only use its name or settings."""
         return self.about_cluster and not (self.backups_only or self.every_setting)
 
     def form_with(self, words: Collection[str]) -> Command:
-        """The form of the command that a command line with these words runs."""
+        """Return the form of the command, plain or full, that a command line with these words runs."""
         if self.plain and self.plain.unless.flag not in words:
             return self.plain.command
         return self
 
     def work(self, inputs: Inputs) -> Work:
-        """The work for a front that carries it out itself."""
-        made = self.run(inputs)
-        if not isinstance(made, Work):
+        """Return the work for a job or the operator. Raises InvalidInput if the command answers directly."""
+        work = self.run(inputs)
+        if not isinstance(work, Work):
             raise InvalidInput("this command can only be run on the command line", code="command.no_request")
-        return made
+        return work
 
     def opens_repository(self, settings: Settings) -> bool:
-        """Whether it needs a repository with these settings."""
-        needs = self.needs_repository
-        return "backups_path" in settings and (needs(settings) if callable(needs) else needs)
+        """Return whether the command needs a repository with these settings."""
+        if "backups_path" not in settings:
+            return False
+        if callable(self.needs_repository):
+            return self.needs_repository(settings)
+        return self.needs_repository
 
 
 def with_mode(first: Command, flag: str, other: Command) -> Command:
-    """One command that is `first`, or `other` if its option `flag` is given."""
+    """Combine two commands into one, which runs `other` if the option `flag` is set and `first` otherwise.
+
+    Together with `flag`, the flags that only `first` accepts are refused.
+    """
     from hasteward.config.resolve import Origin
 
     def run(inputs: Inputs) -> Work | Answer:
@@ -190,7 +197,7 @@ def with_mode(first: Command, flag: str, other: Command) -> Command:
 
 
 def imported(target: Any) -> Any:
-    """The object that ``module:name`` stands for; anything but a text is the object itself."""
+    """Import the object that ``module:name`` refers to. Anything but a string is returned unchanged."""
     if not isinstance(target, str):
         return target
     module, _, name = target.partition(":")

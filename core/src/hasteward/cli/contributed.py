@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
-    """A command about one cluster. `function` imports the plugin's function."""
+    """Wrap a plugin's function as a command on one cluster. Calling `function` imports that function."""
 
     def work(inputs: Inputs) -> Work:
         from hasteward.app.contributed import ContributedRequest

@@ -24,48 +24,56 @@ class BadUsage(HastewardError):
 
 
 def corrected(arguments: Sequence[str], catalog: Catalog) -> list[str]:
-    """The arguments with ``help`` replaced by ``--help``, and kubectl's ``-o json`` by ``--output json``."""
+    """Return the arguments with aliases resolved, ``help`` as ``--help``, and ``-o`` as ``--output``.
+
+    kubectl's ``-o json`` is only translated if the command has no ``-o`` of its own.
+    """
     words = list(arguments)
-    at = _first_word(words)
-    if at is None:
+    start = _command_index(words)
+    if start is None:
         return words
-    if words[at] == "help":
-        return [*words[:at], *words[at + 1 :], "--help"]
-    verb = catalog.named_by(words[at:])
-    if not verb or (command := catalog.find(verb)) is None:
+    if words[start] == "help":
+        return [*words[:start], *words[start + 1 :], "--help"]
+    verb = catalog.named_by(words[start:])
+    command = catalog.find(verb) if verb else None
+    if command is None:
         return words
-    end = at + len(verb.split())
-    words[at:end] = verb.split()
+    end = start + len(verb.split())
+    words[start:end] = verb.split()
     if words[end : end + 1] == ["help"]:
         words[end] = "--help"
-    forms = {f"-o{sign}{form}": f"--output={form}" for form in SHARED["output"].choices for sign in ("", "=")}
-    forms["-o"] = "--output"
-    if not forms.keys().isdisjoint(words) and all(one.short != "-o" for one in command.settings):
-        words = respelled(words, forms)
+    replacements = {"-o": "--output"}
+    for form in SHARED["output"].choices:
+        replacements[f"-o{form}"] = replacements[f"-o={form}"] = f"--output={form}"
+    if not replacements.keys().isdisjoint(words) and all(
+        setting.short != "-o" for setting in command.settings
+    ):
+        words = respelled(words, replacements)
     return words
 
 
-def respelled(words: Sequence[str], ours: Mapping[str, str]) -> list[str]:
-    """Replace the words in `ours`, up to ``--``, after which there are no options."""
+def respelled(words: Sequence[str], replacements: Mapping[str, str]) -> list[str]:
+    """Apply `replacements` to the words before ``--``, after which there are no options."""
     end = words.index("--") if "--" in words else len(words)
-    return [*(ours.get(word, word) for word in words[:end]), *words[end:]]
+    return [*(replacements.get(word, word) for word in words[:end]), *words[end:]]
 
 
 def _takes_value(word: str) -> bool:
-    named = (one for one in LEADING if word in {one.flag, one.short} and word)
-    return any(one.kind is not Kind.BOOLEAN for one in named)
+    """Return whether `word` is a flag that may precede the command and is followed by a value."""
+    matches = (setting for setting in LEADING if word in {setting.flag, setting.short} and word)
+    return any(setting.kind is not Kind.BOOLEAN for setting in matches)
 
 
-def _first_word(words: Sequence[str]) -> int | None:
-    """The position of the command: the first word that is neither an option nor an option's value."""
-    skip = False
-    for at, word in enumerate(words):
-        if skip:
-            skip = False
+def _command_index(words: Sequence[str]) -> int | None:
+    """Return the index of the command: the first word that is neither an option nor an option's value."""
+    is_value = False
+    for index, word in enumerate(words):
+        if is_value:
+            is_value = False
         elif word.startswith("-"):
-            skip = _takes_value(word)
+            is_value = _takes_value(word)
         else:
-            return at
+            return index
     return None
 
 
@@ -77,7 +85,11 @@ def unexpected_words(
     about_cluster: bool,
     takes_id: bool = False,
 ) -> BadUsage:
-    """The error for words that belong to no option. A single one is probably an id or a cluster."""
+    """Return the error for the words `extra`, which belong to no option.
+
+    A single word is probably a snapshot id or a cluster's name. The hint then shows the corrected command
+    line, unless that contains a secret.
+    """
     is_id = takes_id and re.fullmatch("[0-9a-f]{8,64}|latest(-verified)?", extra[0])
     what, flag = ("the snapshot", "--snapshot") if is_id else ("the cluster's name", "-c")
     if not (is_id or about_cluster) or len(extra) > 1:
@@ -85,10 +97,11 @@ def unexpected_words(
             f"unexpected argument for {command}: {' '.join(extra)!r}", hint=f"hasteward {command} --help"
         )
     words = list(arguments)
-    at = len(words) - 1 - words[::-1].index(extra[0])
-    words[at : at + 1] = [flag, extra[0]]
-    secret = {one.flag for one in SHARED.values() if one.secret} & {word.partition("=")[0] for word in words}
+    last_occurrence = max(index for index, word in enumerate(words) if word == extra[0])
+    words.insert(last_occurrence, flag)
+    secret_flags = {setting.flag for setting in SHARED.values() if setting.secret}
+    has_secret = any(word.partition("=")[0] in secret_flags for word in words)
     return BadUsage(
         f"{command} takes {what} after {flag}",
-        hint=f"hasteward {command} --help" if secret else shlex.join(["hasteward", *words]),
+        hint=f"hasteward {command} --help" if has_secret else shlex.join(["hasteward", *words]),
     )

@@ -11,13 +11,17 @@ from hasteward.domain.errors import InvalidInput, RunFailed
 
 
 class CommandCredentials(Mapping[str, str]):
-    """The program runs on first use, as a password command does: a file may have many repositories that a run
-    does not open, and credentials may expire. `place` is where it was given.
+    """The variables that a credentials command prints. `place` says where the command was configured.
+
+    The command runs on first use, as a password command does: a file may have many repositories that a run
+    does not open, and credentials may expire.
     """
 
     def __init__(self, argv: Sequence[str], place: str, environment: Mapping[str, str]) -> None:
-        self._argv, self._place, self._environment = argv, place, environment
-        self._found: dict[str, str] = {}
+        self._argv = argv
+        self._place = place
+        self._environment = environment
+        self._cached: dict[str, str] = {}
 
     def __getitem__(self, name: str) -> str:
         return self._variables()[name]
@@ -29,19 +33,22 @@ class CommandCredentials(Mapping[str, str]):
         return len(self._variables())
 
     def _variables(self) -> dict[str, str]:
-        self._found = self._found or self._ask()
-        return self._found
+        self._cached = self._cached or self._run_command()
+        return self._cached
 
-    def _ask(self) -> dict[str, str]:
+    def _run_command(self) -> dict[str, str]:
+        """Run the credentials command, and parse its ``NAME=VALUE`` lines. Raises InvalidInput, RunFailed."""
         name = f"the credentials command {self._argv[0]!r}"
         try:
             finished = run_program(self._argv, self._environment, seconds=COMMAND_SECONDS)
         except OSError as error:
             text = f"{name} cannot be started: {error.strerror}"
             raise InvalidInput(text, hint=f"see {self._place}", code="setting.variables") from error
-        # a pipe ends with 0 although its first program has failed, so silence is a failure too
-        if finished.status == 0 and (found := variables.parse(finished.output, f"the output of {name}")):
-            return found
+        if finished.status == 0:
+            credentials = variables.parse(finished.output, f"the output of {name}")
+            # a pipeline exits with status 0 even if its first program fails, so no output is a failure too
+            if credentials:
+                return credentials
         raise RunFailed(
             f"{name} {'printed no variable' if finished.status == 0 else finished.ending}",
             hint=f"run it yourself to see what it says; it is given by {self._place}",

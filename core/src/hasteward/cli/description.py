@@ -35,9 +35,12 @@ class Description:
 
     @property
     def confirmation(self) -> Confirmation:
-        """What `values` confirm."""
-        dry_run, agreed, token = map(self.values.get, ("dry_run", "yes", "confirm"))
-        return Confirmation(bool(dry_run), bool(agreed), token=str(token or ""))
+        """The confirmation that the values of `dry_run`, `yes` and `confirm` give."""
+        return Confirmation(
+            dry_run=bool(self.values.get("dry_run")),
+            agreed=bool(self.values.get("yes")),
+            token=str(self.values.get("confirm") or ""),
+        )
 
     @property
     def about(self) -> tuple[str, ...]:
@@ -46,16 +49,22 @@ class Description:
 
     @property
     def engine_options(self) -> Mapping[str, Value]:
-        """For the observers of the engine."""
+        """The values from which the engine's observers take their options."""
         return self.values
 
     def argv(self, plugins: Plugins) -> tuple[str, ...]:
-        """The command line. Secrets are left out; they must come from the environment."""
+        """Return the command line. Secrets are left out; they must come from the environment."""
         settings = self._settings(Catalog(lambda: plugins))
-        given = (settings.resolved(name) for name in self.values if name in settings)
-        shown = (one for one in given if one.origin is Origin.FLAG and not one.setting.secret)
-        words = (*self.command.split(), *(word for one in self.arguments.values() for word in one))
-        return ("hasteward", *words, *(word for one in shown for word in joined_flags(one)))
+        words = ["hasteward", *self.command.split()]
+        for argument in self.arguments.values():
+            words.extend(argument)
+        for name in self.values:
+            if name not in settings:
+                continue
+            value = settings.resolved(name)
+            if value.origin is Origin.FLAG and not value.setting.secret:
+                words.extend(joined_flags(value))
+        return tuple(words)
 
     def work(self, run: Execution) -> Work:
         """Let the command make its request."""
@@ -66,15 +75,17 @@ class Description:
         return catalog[self.command].work(inputs)
 
     def perform(self, run: Execution) -> Any:
-        """Carry it out."""
+        """Carry out the described command in this process."""
         return self.work(run).request.perform(run)
 
     def _settings(self, catalog: Catalog) -> Settings:
-        own, engines = catalog.settings_of(self.command), catalog.engine_options(self.command)
-        accepted = (*own, *engines.get(str(self.values.get("engine")), ()))
-        given = {
-            one.name: Resolved(one, value, Origin.FLAG, one.flag)
-            for one in accepted
-            if (value := self.values.get(one.name)) not in (None, one.default)
-        }
-        return resolve_job(own, given, {}, ConfigFile(), engines)
+        """Resolve the command's settings from `values` alone. A non-default value counts as a flag."""
+        settings = catalog.settings_of(self.command)
+        engines = catalog.engine_options(self.command)
+        engine_options = engines.get(str(self.values.get("engine")), ())
+        given = {}
+        for setting in (*settings, *engine_options):
+            value = self.values.get(setting.name)
+            if value not in (None, setting.default):
+                given[setting.name] = Resolved(setting, value, Origin.FLAG, setting.flag)
+        return resolve_job(settings, given, environ={}, file=ConfigFile(), engines=engines)

@@ -44,7 +44,8 @@ def with_namespace(typed: TypedCommand) -> None:
 
 def with_policy_repository(typed: TypedCommand) -> None:
     """Assume the repository of the cluster's policy, if the command needs a repository and has none."""
-    session, verb = typed.session, typed.asked.verb
+    session = typed.session
+    verb = typed.asked.verb
     if not verb.opens_repository(session.settings) or (verb.repository_on_demand and typed.needs_cluster):
         return  # such a command calls `find_policy` itself
     if with_default_repository(typed).text("backups_path") or _is_table_of_a_host(session):
@@ -55,7 +56,7 @@ def with_policy_repository(typed: TypedCommand) -> None:
     except InvalidInput as error:
         typed.policy_error = error  # reported only if the command finds no repository in another way
     if policy is None:
-        _with_only_declared(typed)
+        _assume_only_repository(typed)
         return
     flags = {"backups_path": policy.locations[0]}
     if typed.changes_data and not typed.needs_cluster:
@@ -67,9 +68,11 @@ def with_policy_repository(typed: TypedCommand) -> None:
     policy.announce(session)
 
 
-def _with_only_declared(typed: TypedCommand) -> None:
-    """A deleted or recreated cluster has no policy, so its backups are read from the only repository. New
-    backups and prunes never go to a repository that nobody has chosen for the cluster.
+def _assume_only_repository(typed: TypedCommand) -> None:
+    """Assume the only declared repository, for a command that reads snapshots.
+
+    A deleted or recreated cluster has no policy, but its backups must still be found. New backups and prunes
+    never go to a repository that nobody has chosen for the cluster.
     """
     session = typed.session
     if "snapshot" not in session.settings and "snapshot_ids" not in session.settings:
@@ -83,7 +86,11 @@ def _with_only_declared(typed: TypedCommand) -> None:
 
 
 def _is_table_of_a_host(inputs: Inputs) -> bool:
-    """A command such as prune has no ``--via``, and must not take a host's cluster for its namesake."""
+    """Return whether the cluster comes from a table that reaches it without Kubernetes.
+
+    A command such as prune has no ``--via``, and must not confuse that cluster with a Kubernetes cluster of
+    the same name.
+    """
     name = inputs.settings.resolved("cluster").table
     if not name:
         return False
@@ -92,7 +99,7 @@ def _is_table_of_a_host(inputs: Inputs) -> bool:
 
 
 def has_table(inputs: Inputs) -> bool:
-    """Whether the configuration file or a plugin describes the named cluster."""
+    """Return whether the configuration file or a plugin describes the named cluster."""
     return inputs.settings.text("cluster") in cluster_tables(inputs.settings.file, inputs.execution)
 
 
@@ -101,10 +108,12 @@ def with_declared_options(typed: TypedCommand) -> None:
 
     Only flags override them.
     """
-    session, settings = typed.session, typed.session.settings
+    session = typed.session
+    settings = session.settings
     if not (typed.needs_cluster and _lacks_kind_of_data(typed) and session.namespace):
         return
-    name, engine = settings.text("cluster"), settings.text("engine")
+    name = settings.text("cluster")
+    engine = settings.text("engine")
     clusters = clusters_named(session, name, namespace=session.namespace, engine=engine)
     if isinstance(clusters, Unread) or len(clusters) != 1 or clusters[0].problem:
         return
@@ -121,6 +130,10 @@ def with_declared_options(typed: TypedCommand) -> None:
 
 
 def _lacks_kind_of_data(typed: TypedCommand) -> bool:
+    """Return whether the engine needs more options, such as ``--db-type``, to know what data to handle.
+
+    Options that were only assumed do not count as given.
+    """
     settings = typed.session.settings
     engine = typed.session.execution.plugins.engines.get(settings.text("engine"))
     if engine is None or typed.asked.command in {"triage", "repair"}:  # these work on members, not on data

@@ -11,50 +11,52 @@ from hasteward.config.tables import tables
 from hasteward.domain.option import Kind
 
 
-def flags(one: Resolved) -> list[str]:
-    """The words that set this value on a command line."""
-    values = one.value if one.setting.kind is Kind.LIST and isinstance(one.value, tuple) else (one.value,)
-    return [word for value in values for word in _words(one.setting, value)]
+def flags(given: Resolved) -> list[str]:
+    """Return the words that set this value on a command line. A list repeats its flag for each item."""
+    if given.setting.kind is Kind.LIST and isinstance(given.value, tuple):
+        words = []
+        for item in given.value:
+            words += _words(given.setting, item)
+        return words
+    return _words(given.setting, given.value)
 
 
 def shown_flags(given: Resolved) -> list[str]:
-    """`flags` for a command that is printed or stored: a password in a configured command is masked."""
+    """Return the flags for a printed or stored command line, with passwords in configured commands masked."""
     return flags(replace(given, value=given.shown) if given.setting.is_command else given)
 
 
 def suggested_flags(given: Resolved, settings: Settings) -> list[str]:
-    """`shown_flags`, but none for a masked ``via`` that the command finds in the cluster's table anyway. So
-    the command can still be pasted.
+    """Return the flags for a suggested command, with passwords masked.
+
+    A masked ``--via`` could not be pasted, so it is left out if the cluster's table provides it anyway.
     """
-    if (
-        given.setting.name == "via"
-        and given.shown != given.value
-        and _is_found_by_name(given.table, settings)
-    ):
+    is_masked_via = given.setting.name == "via" and given.shown != given.value
+    if is_masked_via and _is_found_by_name(given.table, settings):
         return []
     return shown_flags(given)
 
 
 def _is_found_by_name(table: str, settings: Settings) -> bool:
-    """Whether the cluster's own name means this table and no other. Without its ``via``, a command that
-    finds no table could reach another server.
+    """Return whether the cluster's real name selects this table and no other.
+
+    Otherwise a suggested command without ``--via`` could miss the table and reach another server.
     """
     clusters = tables(settings.file, "clusters")
     namesakes = [name for name, other in clusters.items() if other.values.get("cluster", name) == table]
     return namesakes == [table]
 
 
-def joined_flags(one: Resolved) -> list[str]:
-    """The same as ``--name=value``, so that no value is ever taken for a flag."""
-    words = flags(one)
-    return (
-        words
-        if isinstance(one.value, bool)
-        else list(map("=".join, zip(words[::2], words[1::2], strict=True)))
-    )
+def joined_flags(given: Resolved) -> list[str]:
+    """Return the flags in the form ``--name=value``, so that no value is ever taken for a flag."""
+    words = flags(given)
+    if isinstance(given.value, bool):
+        return words
+    return [f"{flag}={value}" for flag, value in zip(words[::2], words[1::2], strict=True)]
 
 
 def _words(setting: Setting, value: object) -> list[str]:
+    """Return the flag followed by one value; for a boolean, only ``--name`` or ``--no-name``."""
     if isinstance(value, bool):
         return [setting.flag if value else setting.flag.replace("--", "--no-", 1)]
     if isinstance(value, tuple):

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from hasteward.cli.shared import COMMON, SNAPSHOT
 from hasteward.config.setting import Kind, Setting, per_run
 
-#: only their spelling; the commands that use them define them
+#: only the spelling of these flags; the commands that use them define their meaning
 _OF_COMMANDS = (
     per_run("method", Kind.TEXT, "", short="-m", default="dump"),
     per_run("no_escrow", Kind.BOOLEAN, ""),
@@ -19,14 +19,16 @@ _OF_COMMANDS = (
 LEADING = (*COMMON, SNAPSHOT, *_OF_COMMANDS)
 #: For `Command.ignores`, if the command changes or removes data: these do not say which data is meant.
 HARMLESS_FLAGS = frozenset({"force", "no_escrow", "restic_password", "heal_timeout", "delete_timeout"})
-#: For `Command.ignores`, if it does not.
+#: For `Command.ignores`, if the command neither changes nor removes data.
 GLOBAL_FLAGS = HARMLESS_FLAGS.union(
     ("engine", "cluster", "namespace", "backups_path", "instance", "method", "snapshot")
 )
 
 
 def unused_flags(used: Iterable[Setting]) -> list[Setting]:
-    """The global flags whose names and spellings are not among `used`."""
-    taken = {word for setting in used for word in (setting.name, setting.flag, setting.short) if word}
+    """Return the global flags whose names and spellings are not among `used`."""
+    taken: set[str] = set()
+    for setting in used:
+        taken.update(word for word in (setting.name, setting.flag, setting.short) if word)
     flags = (setting for setting in LEADING if setting.name in GLOBAL_FLAGS)
     return [setting for setting in flags if taken.isdisjoint((setting.name, setting.flag, setting.short))]

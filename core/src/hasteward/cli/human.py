@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def plan(data: PlanData, paint: Paint) -> list[str]:
-    """The steps in order, what they replace, and the notes."""
+    """Format a plan: its numbered steps, what they replace, and the notes."""
     lines = [paint.bold(f"Plan: {data.title}")]
     for number, step in enumerate(data.steps, 1):
         mark = "" if step.reversal == Reversal.READ_ONLY else paint.dim(f"  ({step.reversal})")
@@ -24,7 +24,7 @@ def plan(data: PlanData, paint: Paint) -> list[str]:
 
 
 def dry_run(data: PlanData | None, paint: Paint, *, token: bool = False) -> Iterable[str]:
-    """The lines with the plan of a dry run, for a result's text. Set `token` if it has ``--confirm``."""
+    """Yield the plan of a dry run, for a result's text. Set `token` if the command accepts ``--confirm``."""
     if data is not None:
         yield from plan(data, paint)
         if data.gives_up:
@@ -34,12 +34,12 @@ def dry_run(data: PlanData | None, paint: Paint, *, token: bool = False) -> Iter
 
 
 def flags(cluster: ClusterData) -> str:
-    """The flags that select the cluster in a command."""
+    """Return the flags that select the cluster in a command."""
     return f"-e {cluster.engine} -c {cluster.name} -n {cluster.namespace}"
 
 
 def facts(pairs: Iterable[tuple[str, str]]) -> list[str]:
-    """One line for each name and value. Names without a value are left out."""
+    """Format names and values as aligned lines. Names without a value are left out."""
     pairs = list(pairs)
     widest = max((len(name) for name, _ in pairs), default=0)
     return [f"  {name:<{widest}}  {value}" for name, value in pairs if value]

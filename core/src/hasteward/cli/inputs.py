@@ -44,11 +44,12 @@ from hasteward.ports.request import (
 )
 
 #: settings that lead to a cluster, in addition to the engine's own options
-_PLACE = ("via", "kubeconfig", "context")
+_CLUSTER_ACCESS = ("via", "kubeconfig", "context")
 #: settings that lead to a repository, in addition to its location, except secrets
-_OPENING = {*password.SOURCES, "restic_option", "kubeconfig", "context"}
+_REPOSITORY_ACCESS = {*password.SOURCES, "restic_option", "kubeconfig", "context"}
 #: settings that mean nothing without Kubernetes
 _OF_KUBERNETES = ("kubeconfig", "context", "pod", "secret_name", "scratch_namespace", password.SECRET)
+#: fields of `Tuning`, each with the setting that provides it
 _TUNING = (
     ("stall_seconds", "stall_timeout"),
     ("heal_seconds", "heal_timeout"),
@@ -56,21 +57,24 @@ _TUNING = (
 )
 
 
-def _restic_options(chosen: Settings, declared: ResticOptions) -> ResticOptions:
-    """The options that were given, over those that a plugin's repository has `declared`."""
-    up, down = chosen.integer("limit_upload"), chosen.integer("limit_download")
+def _restic_options(settings: Settings, declared: ResticOptions) -> ResticOptions:
+    """Merge restic's options: `settings` override what a plugin's repository has `declared`."""
+    upload = settings.integer("limit_upload")
+    download = settings.integer("limit_download")
     return ResticOptions(
-        (*declared.extended, *chosen.items("restic_option")),
-        declared.limit_upload if up is None else up,
-        declared.limit_download if down is None else down,
+        extended=(*declared.extended, *settings.items("restic_option")),
+        limit_upload=declared.limit_upload if upload is None else upload,
+        limit_download=declared.limit_download if download is None else download,
     )
 
 
-def _access(chosen: Settings) -> Access:
-    """KUBECONFIG may list several files, so the client reads it itself."""
-    path = chosen.text("kubeconfig")
-    ours = chosen.resolved("kubeconfig").origin is not Origin.ENVIRONMENT
-    return Access(Path(path).expanduser() if path and ours else None, chosen.text("context"))
+def _access(settings: Settings) -> Access:
+    """Return the kubeconfig and the context with which to reach the API server."""
+    path = settings.text("kubeconfig")
+    # KUBECONFIG may list several files, so the client reads that variable itself
+    is_from_environment = settings.resolved("kubeconfig").origin is Origin.ENVIRONMENT
+    kubeconfig = Path(path).expanduser() if path and not is_from_environment else None
+    return Access(kubeconfig, settings.text("context"))
 
 
 @dataclass
@@ -94,11 +98,11 @@ class Inputs:
     job: str = ""
 
     def words(self, argument: str) -> tuple[str, ...]:
-        """The words of a positional argument."""
+        """Return the words of a positional argument."""
         return self.arguments.get(argument, ())
 
     def word(self, argument: str) -> str:
-        """The first word of a positional argument, "" if it was not given."""
+        """Return the first word of a positional argument; "" if it was not given."""
         return next(iter(self.words(argument)), "")
 
     @property
@@ -107,12 +111,12 @@ class Inputs:
         return self.settings.text("output") == "wide"
 
     def has_triage(self, request: ClusterRequest) -> bool:
-        """Whether the cluster's engine supports triage."""
+        """Return whether the cluster's engine supports triage."""
         engine = self.execution.plugins.engine(request.cluster.engine)
         return isinstance(engine.info.capability(Capability.TRIAGE), Supported)
 
     def environment(self) -> dict[str, str]:
-        """The environment for a program that the user has configured: ours without secrets."""
+        """Return this process's environment without secrets, for a program that the user has configured."""
         secrets = secret_variables(self.execution.plugins)
         return {name: value for name, value in os.environ.items() if name not in secrets}
 
@@ -124,15 +128,15 @@ class Inputs:
     @property
     def without_kubernetes(self) -> bool:
         """Whether this machine has no Kubernetes, and no setting asks for it."""
-        values = {found.setting.name: found.value for found in self.settings.all()}
+        values = {resolved.setting.name: resolved.value for resolved in self.settings.all()}
         if self.execution.world.has_kubernetes() or any(map(values.get, _OF_KUBERNETES)):
             return False
         engine = self.execution.plugins.engines.get(str(values.get("engine")))
-        is_declared = str(values.get("backups_path")).startswith("kubernetes:")
-        return (engine is None or engine.info.via) and not is_declared
+        is_repository_in_kubernetes = str(values.get("backups_path")).startswith("kubernetes:")
+        return (engine is None or engine.info.via) and not is_repository_in_kubernetes
 
     def warn_of_unread_file(self) -> None:
-        """For an answer that says that something is not configured."""
+        """Warn if this user may not read the configuration file, which explains why settings are missing."""
         if path := self.settings.file.unread:
             text = (
                 f"this user may not read the configuration file {path}; to use it, run the command with sudo"
@@ -162,48 +166,56 @@ class Inputs:
 
     @cached_property
     def namespace(self) -> str:
-        """The namespace that was given; else that of the kubeconfig's context, or the host's name."""
-        chosen = self.settings
-        given = chosen.text("namespace") if "namespace" in chosen else ""
-        if given or "kubeconfig" not in chosen:
+        """The given namespace, else the namespace of the kubeconfig's context, else the host's name."""
+        settings = self.settings
+        given = settings.text("namespace") if "namespace" in settings else ""
+        if given or "kubeconfig" not in settings:
             return given
         via = self.via
-        if not (via and via.prefix) and (found := self.execution.world.namespace_of(self.access)):
-            self.execution.recorder.detail(f"namespace = {found}   (from the context of the kubeconfig)")
-            return found
+        if not (via and via.prefix):
+            namespace = self.execution.world.namespace_of(self.access)
+            if namespace:
+                self.execution.recorder.detail(
+                    f"namespace = {namespace}   (from the context of the kubeconfig)"
+                )
+                return namespace
         return host_name(via.prefix, platform.node()) if via else ""
 
     def cluster(self) -> ClusterRequest:
-        """The cluster that the settings select."""
-        chosen, plugins = self.settings, self.execution.plugins
-        name = chosen.text("engine")
-        if not name:
+        """Build the request for the cluster that the settings select. Raises InvalidInput."""
+        settings = self.settings
+        plugins = self.execution.plugins
+        engine = settings.text("engine")
+        if not engine:
             installed = ", ".join(sorted(plugins.engines)) or f"none; {INSTALL_AN_ENGINE}"
             raise InvalidInput(
                 f"--engine is required; installed: {installed}",
                 hint="give --engine (-e) or HASTEWARD_ENGINE",
                 code="setting.missing",
             )
-        self._refuse_ignored(plugins.engine(name).info)
-        namespace = self.namespace or chosen.required("namespace")
-        for one in chosen.all():
-            if one.setting.engine and one.setting.secret and one.value:
-                self.execution.recorder.hide(str(one.value))
-        seconds = {key: chosen.seconds(setting) for key, setting in _TUNING if setting in chosen}
-        sessions = chosen.integer("restore_sessions") if "restore_sessions" in chosen else None
+        self._refuse_ignored(plugins.engine(engine).info)
+        namespace = self.namespace or settings.required("namespace")
+        for resolved in settings.all():
+            if resolved.setting.engine and resolved.setting.secret and resolved.value:
+                self.execution.recorder.hide(str(resolved.value))
+        seconds = {key: settings.seconds(setting) for key, setting in _TUNING if setting in settings}
+        sessions = settings.integer("restore_sessions") if "restore_sessions" in settings else None
         return ClusterRequest(
-            ClusterRef(name, namespace, chosen.required("cluster")),
-            self.access,
-            self.via,
-            chosen.options(),
-            Tuning(**seconds, parallel=sessions or 0),
-            self._flags((), for_any_command=True),
-            self.time_zone,
-            self._own_paths() if self.via else (),
+            ClusterRef(engine, namespace, settings.required("cluster")),
+            access=self.access,
+            via=self.via,
+            options=settings.options(),
+            tuning=Tuning(**seconds, parallel=sessions or 0),
+            flags=self._flags((), for_any_command=True),
+            time_zone=self.time_zone,
+            own_paths=self._own_paths() if self.via else (),
         )
 
     def selected_cluster(self) -> ClusterRequest:
-        """The cluster with its selection, for a command that must leave its server's other clusters alone."""
+        """Build the cluster's request with its databases, to spare other clusters on the same server.
+
+        ``--exclude-database`` adds to the configured exclusions, and ``--database`` alone cancels them.
+        """
         databases = self.typed("database") or self.settings.items("database")
         excluded = self.settings.items("exclude_database")
         if self.typed("exclude_database"):
@@ -213,77 +225,89 @@ class Inputs:
         return replace(self.cluster(), selection=Selection(databases, excluded))
 
     def configured_selection(self) -> Selection:
-        """The databases that the cluster's table selects, whatever the flags of this run ask for."""
+        """Return the databases that the cluster's table selects, whatever the flags of this run ask for."""
         return Selection(self._configured("database"), self._configured("exclude_database"))
 
     def _configured(self, name: str) -> tuple[str, ...]:
+        """Return the configured value of a list setting, even if a flag has overridden it."""
         resolved = self.settings.resolved(name)
         value = resolved.overridden if resolved.origin is Origin.FLAG else resolved.value
         return value if isinstance(value, tuple) else ()
 
     def _own_paths(self) -> tuple[str, ...]:
-        """Also those of the file's other clusters and repositories."""
-        file, resolved = self.settings.file, (*self.settings.all(), *self.settings.of_repository.all())
-        given = ((found.setting.name, found.value) for found in resolved)
+        """Return the configuration file and the paths in all settings, including unused tables."""
+        file = self.settings.file
+        resolved = (*self.settings.all(), *self.settings.of_repository.all())
+        given = ((item.setting.name, item.value) for item in resolved)
         settings = (*given, *file.values.items(), *file.options.items(), *file.tables.items())
         return (str(file.path or ""), *named_in(settings))
 
     def _refuse_ignored(self, info: EngineInfo) -> None:
         """Refuse a flag that this engine ignores. In the environment or file it may be for another engine."""
-        for one in self.settings.all():
-            if one.setting.name in info.ignores and one.origin.is_particular:
+        for given in self.settings.all():
+            if given.setting.name in info.ignores and given.origin.is_particular:
                 raise InvalidInput(
-                    f"{one.place} has no meaning for engine {info.name}",
+                    f"{given.place} has no meaning for engine {info.name}",
                     hint="omit it",
                     code="option.ignored",
                 )
 
     def flags(self, *also: str) -> tuple[str, ...]:
-        """The flags of this run that lead to the cluster, and those for the settings in `also`."""
+        """Return the flags of this run that lead to the cluster, and the flags of the settings in `also`."""
         return self._flags(also, for_any_command=False)
 
     def _flags(self, also: tuple[str, ...], *, for_any_command: bool) -> tuple[str, ...]:
+        """Return the flags that a suggested command needs to reach the same cluster, without secrets.
+
+        `also` names further settings. `for_any_command` leaves out options that only one command accepts.
+        """
         words = []
         for given in self.settings.all():
             setting = given.setting
             if for_any_command and len(setting.verbs) == 1:
                 continue  # other commands would reject it
-            is_wanted = setting.engine or setting.name in {*_PLACE, *also}
+            is_wanted = setting.engine or setting.name in {*_CLUSTER_ACCESS, *also}
             if is_wanted and given.origin.is_particular and not setting.secret:
                 words += suggested_flags(given, self.settings)
         return tuple(words)
 
     def selection(self) -> Selection:
-        """What the settings select of a cluster."""
-        names = ("database", "exclude_database", "exclude_table_data")
-        return Selection(*(tuple(dict.fromkeys(self.settings.items(name))) for name in names))
+        """Return the databases and the exclusions that the settings select, without duplicates."""
+
+        def unique(name: str) -> tuple[str, ...]:
+            return tuple(dict.fromkeys(self.settings.items(name)))
+
+        return Selection(unique("database"), unique("exclude_database"), unique("exclude_table_data"))
 
     def typed(self, name: str) -> tuple[str, ...]:
-        """The values of a list or a text, if a flag gave them. An empty one would mean everything, and is
-        refused: it is usually a shell variable that was not set.
+        """Return the values of a list or text setting if a flag gave them, otherwise nothing.
+
+        An empty value would select everything and is usually an unset shell variable, so it raises
+        InvalidInput.
         """
-        found = self.settings.resolved(name)
-        if found.origin is not Origin.FLAG:
+        given = self.settings.resolved(name)
+        if given.origin is not Origin.FLAG:
             return ()
-        values = found.value if isinstance(found.value, tuple) else (str(found.value),)
+        values = given.value if isinstance(given.value, tuple) else (str(given.value),)
         if not all(values):
-            raise InvalidInput(f"{found.place} is empty", code="setting.invalid")
+            raise InvalidInput(f"{given.place} is empty", code="setting.invalid")
         return tuple(dict.fromkeys(values))
 
     def moment(self, name: str) -> datetime:
-        """The past time that a setting gives, as people type it."""
+        """Parse the setting `name` as a time in the past, in the run's time zone."""
         from hasteward.domain.moment import parse_moment
         from hasteward.domain.zone import named
 
-        flag, now = self.settings.resolved(name).setting.flag, self.execution.clock.now()
+        flag = self.settings.resolved(name).setting.flag
+        now = self.execution.clock.now()
         return parse_moment(self.settings.text(name), now, named(self.time_zone), flag)
 
     def listed_namespace(self) -> str:
-        """The namespace to list, "" for all."""
-        chosen = self.settings
-        if not chosen.flag("all_namespaces"):
-            return chosen.text("namespace")
-        if chosen.resolved("namespace").origin is Origin.FLAG:
+        """Return the namespace to list; "" means all namespaces."""
+        settings = self.settings
+        if not settings.flag("all_namespaces"):
+            return settings.text("namespace")
+        if settings.resolved("namespace").origin is Origin.FLAG:
             raise InvalidInput(
                 "--namespace and --all-namespaces exclude each other",
                 hint="leave one of them out",
@@ -292,38 +316,44 @@ class Inputs:
         return ""
 
     def engine_options(self) -> dict[str, dict[str, Value]]:
-        """The values of all engines' options, for a command that has no flags for them."""
+        """Return the values of all engines' options, for a command that has no flags for them."""
         if self.options is not None:
             return {engine: dict(values) for engine, values in self.options.items()}
-        found = {}
+        by_engine = {}
         for engine, settings in engine_settings(self.execution.plugins.options).items():
-            found[engine] = without_flags(settings, os.environ, self.settings.file)
-            for one in settings:
-                if one.secret and (value := found[engine][one.name]):
+            by_engine[engine] = without_flags(settings, os.environ, self.settings.file)
+            for setting in settings:
+                value = by_engine[engine][setting.name]
+                if setting.secret and value:
                     self.execution.recorder.hide(str(value))
-        return found
+        return by_engine
 
     def repository(self) -> RepositoryRequest:
-        """The repository that the settings select."""
-        chosen = self.settings.of_repository
-        location, access = chosen.required("backups_path"), _access(chosen)
-        if (lookup := self.lookup(location)) is None:
-            found = RepositoryRequest(location, self._password(), self._credentials(), access=access)
+        """Build the request for the repository that the settings select. Raises InvalidInput."""
+        settings = self.settings.of_repository
+        location = settings.required("backups_path")
+        access = _access(settings)
+        lookup = self.lookup(location)
+        if lookup is None:
+            request = RepositoryRequest(location, self._password(), self._credentials(), access=access)
         else:
-            found = self._declared(lookup, access)
-        place = chosen.resolved("backups_path")
-        typed = [one for one in chosen.all() if one.origin is Origin.FLAG and one.setting.name in _OPENING]
+            request = self._plugin_repository(lookup, access)
+        flags = []
+        for given in settings.all():
+            if given.origin is Origin.FLAG and given.setting.name in _REPOSITORY_ACCESS:
+                flags += shown_flags(given)
+        backups_path = settings.resolved("backups_path")
         return replace(
-            found,
-            table=place.table if place.origin is Origin.TABLE else "",
-            flags=tuple(word for one in typed for word in shown_flags(one)),
-            options=_restic_options(chosen, found.options),
-            require_mount=chosen.flag("require_mount"),
-            stall_seconds=chosen.seconds("stall_timeout"),
+            request,
+            table=backups_path.table if backups_path.origin is Origin.TABLE else "",
+            flags=tuple(flags),
+            options=_restic_options(settings, request.options),
+            require_mount=settings.flag("require_mount"),
+            stall_seconds=settings.seconds("stall_timeout"),
         )
 
     def lookup(self, location: str) -> Lookup | None:
-        """The plugin's function for a location such as ``kubernetes:NAME``; None for a path or a URL."""
+        """Return the plugin's resolver for a location like ``kubernetes:NAME``; None for a path or a URL."""
         from hasteward.adapters.restic.location import backend_of
 
         if not re.match(r"[a-z][a-z0-9+.-]*:", location) or backend_of(location):
@@ -332,48 +362,54 @@ class Inputs:
         if location.startswith("kubernetes:") and plugins.is_missing("policies"):
             # refused only when it is looked up, because many commands never open their repository
             return cast("Lookup", lambda *_: plugins.require("policies", f"the repository {location}"))
-        return next(filter(None, (plugin.repository(location) for plugin in plugins.loaded)), None)
+        for plugin in plugins.loaded:
+            if lookup := plugin.repository(location):
+                return lookup
+        return None
 
-    def _declared(self, lookup: Lookup, access: Access) -> RepositoryRequest:
-        """The request for a plugin's repository. Flags and tables override its password and credentials."""
-        found = lookup(self.execution.kubernetes(access), access)
-        chosen = self.settings.of_repository
-        given = {one.setting.name for one in chosen.all() if one.origin.is_particular and one.value}
+    def _plugin_repository(self, lookup: Lookup, access: Access) -> RepositoryRequest:
+        """Look up a plugin's repository. Flags and tables override its password and credentials."""
+        request = lookup(self.execution.kubernetes(access), access)
+        settings = self.settings.of_repository
+        given = {item.setting.name for item in settings.all() if item.origin.is_particular and item.value}
         if given.intersection(password.WAYS):
-            found = replace(found, password=self._password())
+            request = replace(request, password=self._password())
         if given.intersection(password.CREDENTIALS):
-            found = replace(found, credentials=self._credentials())
-        return found
+            request = replace(request, credentials=self._credentials())
+        return request
 
     def _credentials(self) -> Mapping[str, str] | None:
-        chosen = self.settings.of_repository
-        found = password.strongest(chosen, password.CREDENTIALS)
-        if found is None:
+        """Return the backend's variables from the configured file or command; None if neither is set."""
+        settings = self.settings.of_repository
+        source = password.strongest(settings, password.CREDENTIALS)
+        if source is None:
             return None
-        if found.setting.name == password.CREDENTIALS_COMMAND:
+        if source.setting.name == password.CREDENTIALS_COMMAND:
             from hasteward.cli.credentials import CommandCredentials
 
-            return CommandCredentials(chosen.items(found.setting.name), found.place, self.environment())
-        name = str(found.value)
+            return CommandCredentials(settings.items(source.setting.name), source.place, self.environment())
+        name = str(source.value)
         if Path(name).is_file() and others_may_read(Path(name).stat().st_mode):
             text = f"group or others may read the credentials in {name}; chmod 600 {name}"
             self.execution.warn("credentials.mode", text)
-        return variables.read(name, found.place)
+        return variables.read(name, source.place)
 
     def _password(self) -> Password:
-        chosen = self.settings.of_repository
-        found = password.chosen(chosen)
-        value, place = chosen.text(found.setting.name), found.place
-        name = found.setting.name
+        """Return where the repository's password comes from, without reading it. Warn if it is in a flag."""
+        settings = self.settings.of_repository
+        source = password.chosen(settings)
+        name = source.setting.name
+        value = settings.text(name)
+        place = source.place
         if name == password.FILE:
             return PasswordFile(value, place)
         if name == password.COMMAND:
-            argv = chosen.items(password.COMMAND)
+            argv = settings.items(password.COMMAND)
             return PasswordCommand(argv, place, self.environment())
         if name == password.SECRET:
             return PasswordSecret(value, place)
         self.execution.recorder.hide(value.strip())
-        if found.origin is Origin.FLAG:
+        if source.origin is Origin.FLAG:
             text = "the password was given as a flag, which other users of this machine can read"
             self.execution.warn("password.argv", f"{text}; use --restic-password-file")
         return PasswordText(value, place)

@@ -32,12 +32,12 @@ def load_verb(command: str) -> Command:
 
 
 def every_setting() -> list[Setting]:
-    """The settings of all our commands."""
+    """Return the settings of all built-in commands."""
     return _CATALOG.every_setting()
 
 
 def settings_of(verb: Command) -> list[Setting]:
-    """Every setting that the command accepts."""
+    """Return every setting that the command accepts."""
     observing = OBSERVING if verb.observed else ()
     return every_setting() if verb.every_setting else [*dict.fromkeys((*verb.settings, *BASIC, *observing))]
 

@@ -35,22 +35,22 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
 
     with handled():
         try:
-            return _main(arguments, world, alone=argv is None)
+            return _main(arguments, world, owns_process=argv is None)
         except SystemExit as error:
-            return _status(error)
+            return _exit_status(error)
         except KeyboardInterrupt as error:
             name = error.signal_name if isinstance(error, Stopped) else "SIGINT"
-            return _failed(Interrupted(f"stopped by {name}"), arguments)
+            return _report_error(Interrupted(f"stopped by {name}"), arguments)
         except Exception as error:  # noqa: BLE001  the outermost frame: every error becomes a status
-            return _failed(error, arguments)
+            return _report_error(error, arguments)
         finally:
             # so that the last collection, at the end of the interpreter, skips all modules (saves 40 ms)
             gc.freeze()
             gc.enable()
 
 
-def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
-    """Parse and run. `alone`: the process is ours, so its core dumps can be disabled."""
+def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> int:
+    """Parse the arguments and run the command. Core dumps are disabled only if we own the process."""
     from hasteward.cli import parser
     from hasteward.cli.render.written import written
     from hasteward.cli.shared import SHARED
@@ -62,39 +62,40 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
 
     try:
         with written(sys.stdout):
-            asked = parser.parse(arguments, plugins)
+            invocation = parser.parse(arguments, plugins)
     except parser.UsageProblem as error:
         raise _bad_usage(error, plugins) from error
-    if isinstance(asked, int):
-        return asked
-    _require_linux(asked)
+    if isinstance(invocation, int):
+        return invocation
+    _require_linux(invocation)
     gc.freeze()  # the modules stay, so no collection needs to look at them
     gc.enable()
-    if isinstance(asked, parser.Contributed):
-        return int(asked.function(list(asked.arguments)) or 0)
-    if alone and sys.platform == "linux":
+    if isinstance(invocation, parser.Contributed):
+        return int(invocation.function(list(invocation.arguments)) or 0)
+    if owns_process and sys.platform == "linux":
         from hasteward.adapters.system import leave_no_core_dump
 
         leave_no_core_dump()
     from hasteward.cli.run import run
 
     try:
-        return run(asked, world, os.environ)
+        return run(invocation, world, os.environ)
     except HastewardError as error:
-        if error.code == "config.unknown_key" and (causes := _not_loaded(plugins())):
-            error.message = error.message.rstrip("?") + causes
-            error.hint = "correct the key, or repair the plugin that it belongs to"
+        if error.code == "config.unknown_key":
+            if causes := _broken_plugins_note(plugins()):
+                error.message = error.message.rstrip("?") + causes
+                error.hint = "correct the key, or repair the plugin that it belongs to"
         raise
 
 
-def _failed(error: Exception, arguments: Sequence[str]) -> int:
+def _report_error(error: Exception, arguments: Sequence[str]) -> int:
     from hasteward.cli.run import failed  # slow to import, and --help does without it
 
     return failed(error, arguments)
 
 
-def _status(error: SystemExit) -> int:
-    """The exit status for SystemExit from typer or a plugin's command. A text is printed, as Python does."""
+def _exit_status(error: SystemExit) -> int:
+    """Return the status of a SystemExit from typer or a plugin. A message is printed, as Python does."""
     if error.code is None or isinstance(error.code, int):
         return error.code or ExitCode.OK
     sys.stderr.write(f"error: {error.code}\n")
@@ -102,6 +103,7 @@ def _status(error: SystemExit) -> int:
 
 
 def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardError:
+    """Convert typer's usage error. For an unknown option, name the commands or plugins it may belong to."""
     from hasteward.cli.corrections import BadUsage
     from hasteward.cli.parser import unknown_option
 
@@ -112,12 +114,12 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     option = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
     if option:
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
-    causes = _not_loaded(plugins()) if option else ""
+    causes = _broken_plugins_note(plugins()) if option else ""
     return BadUsage(message.rstrip(".") + causes, hint="hasteward engines" if causes else f"{path} --help")
 
 
-def _not_loaded(plugins: Plugins) -> str:
-    """The end of an error about an unknown option, which may belong to a broken plugin."""
+def _broken_plugins_note(plugins: Plugins) -> str:
+    """List the broken plugins, as a suffix for an error about an unknown option; "" if there are none."""
     return "".join(
         f"; {broken.name} could not be loaded, so its options are not known: {broken.reason}"
         for broken in plugins.broken
@@ -125,7 +127,7 @@ def _not_loaded(plugins: Plugins) -> str:
 
 
 def _require_linux(asked: Invocation | Contributed) -> None:
-    """Only the version and help work everywhere; a plugin's command may print its help itself."""
+    """Raise DependencyError on other systems than Linux, except for `version` and a plugin's ``--help``."""
     harmless = getattr(asked, "command", "") == "version" or "--help" in asked.arguments
     if not (harmless or sys.platform.startswith("linux")):
         from hasteward.cli.container import refusal

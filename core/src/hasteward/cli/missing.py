@@ -14,34 +14,23 @@ if TYPE_CHECKING:
 
 
 def require_all(command: Command, inputs: Inputs) -> None:
-    """Raise InvalidInput if several settings are missing.
+    """Raise one InvalidInput that names all missing settings, if several are missing.
 
-    A single one is reported by the code that reads it, because that knows more about it.
+    A single missing setting is reported by the code that reads it, which can give a better hint.
     """
     settings = inputs.settings
-    names = [
-        one for one in ("engine", "namespace", "cluster") if command.about_cluster and command.needs_cluster
-    ]
-    if command.opens_repository(settings):
-        engine = inputs.execution.plugins.engines.get(settings.text("engine")) if names else None
-        if engine and engine.supports(Capability.NATIVE):
-            # if it makes only native backups, no repository would help
-            engine.require(Capability.DUMP)
-        names.append("backups_path")
-    missing = [name for name in names if not settings.text(name)]
+    required = _required_settings(command, inputs)
+    missing = [name for name in required if not settings.text(name)]
     if command.repository_on_demand and set(missing) <= {"backups_path"}:
         return
     if "namespace" in missing and len(missing) > 1 and inputs.namespace:
         missing.remove("namespace")
-    lacking = [settings.resolved(name).setting for name in missing]
-    what = [one.flag for one in lacking]
-    ways = [one.ways for one in lacking]
-    declared = "backups_path" in settings and inputs.lookup(settings.text("backups_path"))
-    if (
-        "backups_path" in names
-        and not declared
-        and not any(settings.resolved(one).value for one in password.WAYS)
-    ):
+    missing_settings = [settings.resolved(name).setting for name in missing]
+    what = [setting.flag for setting in missing_settings]
+    ways = [setting.ways for setting in missing_settings]
+    is_from_plugin = "backups_path" in settings and inputs.lookup(settings.text("backups_path"))
+    needs_password = "backups_path" in required and not is_from_plugin
+    if needs_password and not any(settings.resolved(name).value for name in password.WAYS):
         what.append("the repository's password")
         ways.append(f"{settings.resolved(password.FILE).setting.ways} or RESTIC_PASSWORD")
     if len(what) > 1:
@@ -50,3 +39,17 @@ def require_all(command: Command, inputs: Inputs) -> None:
             hint=f"give {'; '.join(ways)}",
             code="setting.missing",
         )
+
+
+def _required_settings(command: Command, inputs: Inputs) -> list[str]:
+    """Return the names of the settings that the command needs to find its cluster and its repository."""
+    needs_cluster = command.about_cluster and command.needs_cluster
+    names = ["engine", "namespace", "cluster"] if needs_cluster else []
+    if not command.opens_repository(inputs.settings):
+        return names
+    if needs_cluster:
+        engine = inputs.execution.plugins.engines.get(inputs.settings.text("engine"))
+        if engine and engine.supports(Capability.NATIVE):
+            # if the engine makes only native backups, asking for a repository would not help
+            engine.require(Capability.DUMP)
+    return [*names, "backups_path"]

@@ -1,4 +1,4 @@
-"""Where a command finds no backup, name those nearby, and the command for the nearest.
+"""When a command finds no backup, name similar backups and suggest the command for the closest match.
 
 Only the command line does this. What the operator reports is read by the owners of one namespace, who must
 not learn of the others.
@@ -26,38 +26,44 @@ from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType
 from hasteward.domain.units import some_of
 from hasteward.pipelines.dropped import dated
 
-#: from this likeness on, an id is taken to be mistyped
+#: from this similarity on, an id is taken to be mistyped
 _SIMILAR = 0.75
 
 
 def nearby(typed: TypedCommand, *, unknown_cluster: bool = False) -> tuple[str, str]:
-    """What the repository has instead, and a hint; each "" if there is nothing to say."""
+    """Return a phrase that says which backups the repository has instead, and a hint. Both may be "".
+
+    Nothing is revealed in a Kubernetes Job, whose readers must not learn of other namespaces.
+    """
     run = typed.session.execution
     if typed.environ.get(summary.VARIABLE) or typed.asked.given.get("object"):
         return "", ""
     run.reuses_secrets = True
-    with suppress(HastewardError):  # it must not replace the command's own error
+    with suppress(HastewardError):  # a failure here must not replace the command's own error
         repository = Inputs(with_repository(with_default_repository(typed)), run).repository()
-        wanted = _wanted(typed)
-        listed = sorted(run.perform(ListSnapshots(repository)), key=lambda it: _distance(wanted, it))
+        wanted = _requested_filter(typed)
+        listed = sorted(
+            run.perform(ListSnapshots(repository)), key=lambda snapshot: _distance(wanted, snapshot)
+        )
         if listed and typed.ids:
-            return _of_id(typed, listed, wanted)
+            return _explain_snapshot_id(typed, listed, wanted)
         if listed and (unknown_cluster or not any(map(wanted.matches, listed))):
             clusters = some_of(list(dict.fromkeys(map(whose, listed))))
-            return f"has backups of {clusters}", _hint(typed, listed)
+            return f"has backups of {clusters}", _suggest_command(typed, listed)
     return "", ""
 
 
 def with_nearby(typed: TypedCommand, answer: Answer) -> Answer:
-    """An empty listing, followed by what its filter has left out."""
-    if _wanted(typed) == SnapshotFilter():
+    """Extend the text of an empty listing with the clusters that its filter has left out."""
+    if _requested_filter(typed) == SnapshotFilter():
         return answer
     others, hint = nearby(typed)
     more = [f"The repository {others}.", *indented_hint(hint)] if others else []
     return replace(answer, human=lambda data, paint: [*answer.human(data, paint), *more])
 
 
-def _wanted(typed: TypedCommand) -> SnapshotFilter:
+def _requested_filter(typed: TypedCommand) -> SnapshotFilter:
+    """Return the filter for the backups that the command asks for; ``--from-cluster`` takes precedence."""
     inputs = typed.session
     engine, namespace, cluster, source = (
         inputs.settings.text(name) if name in inputs.settings else ""
@@ -70,31 +76,50 @@ def _wanted(typed: TypedCommand) -> SnapshotFilter:
 
 
 @cache
-def _likeness(typed: str, known: str) -> float:
+def _similarity(typed: str, known: str) -> float:
     return SequenceMatcher(None, typed.lower(), known).ratio()
 
 
 def _distance(wanted: SnapshotFilter, snapshot: Snapshot) -> tuple[float, ...]:
+    """Return a sort key that puts the snapshots first that are most similar to `wanted`."""
     tags = snapshot.tags
-    names = -_likeness(wanted.cluster, tags.cluster), -_likeness(wanted.namespace, tags.namespace)
-    return *names, wanted.engine != tags.engine, tags.type != SnapshotType.BACKUP
+    return (
+        -_similarity(wanted.cluster, tags.cluster),
+        -_similarity(wanted.namespace, tags.namespace),
+        wanted.engine != tags.engine,
+        tags.type != SnapshotType.BACKUP,
+    )
 
 
-def _of_id(typed: TypedCommand, listed: Sequence[Snapshot], wanted: SnapshotFilter) -> tuple[str, str]:
+def _explain_snapshot_id(
+    typed: TypedCommand, listed: Sequence[Snapshot], wanted: SnapshotFilter
+) -> tuple[str, str]:
+    """Return a phrase and a hint for a command whose snapshot id was not accepted.
+
+    A mistyped id gets the corrected command, and an unknown id a list of snapshots. If the id exists but
+    belongs to another cluster, the hint addresses that cluster.
+    """
     for word in typed.ids:
-        best = max(listed, key=lambda snapshot: _likeness(word, snapshot.id[: len(word)]))
+        best = max(listed, key=lambda snapshot: _similarity(word, snapshot.id[: len(word)]))
         if best.id.startswith(word):
             continue
-        if _likeness(word, best.id[: len(word)]) < _SIMILAR:
-            return f"has {some_of([f'{it.short_id} ({it.cluster})' for it in listed])}", ""
+        if _similarity(word, best.id[: len(word)]) < _SIMILAR:
+            names = [f"{snapshot.short_id} ({snapshot.cluster})" for snapshot in listed]
+            return f"has {some_of(names)}", ""
         ids = tuple(best.short_id if other == word else other for other in typed.session.words("snapshot"))
         asked = replace(typed.asked, arguments={**typed.asked.arguments, "snapshot": ids})
         command = replace(typed, asked=asked).suggest({"snapshot": best.short_id})
         return f"has {dated(best)}, of {whose(best)}", command
-    return "", "" if wanted.matches(best) else _hint(typed, [best])
+    hint = "" if wanted.matches(best) else _suggest_command(typed, [best])
+    return "", hint
 
 
-def _hint(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
+def _suggest_command(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
+    """Suggest the typed command for the cluster of the closest snapshot in `nearest`.
+
+    A restore with a valid target keeps that target, and gets ``--from-cluster`` for the first backup whose
+    data fits.
+    """
     session = typed.session
     if not typed.needs_cluster:
         return typed.suggest(names_of(nearest[0]) | {"dry_run": True})
@@ -107,9 +132,9 @@ def _hint(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
         return restore_hint(typed, nearest[0])
     if target.via is None and session.without_kubernetes:
         return restore_hint(typed, nearest[0])
-    holding = SnapshotFilter(type=SnapshotType.BACKUP, selection=layout.selection)
+    same_selection = SnapshotFilter(type=SnapshotType.BACKUP, selection=layout.selection)
     for snapshot in nearest:
-        if layout.reads(snapshot.tags.format) and holding.matches(snapshot):
+        if layout.reads(snapshot.tags.format) and same_selection.matches(snapshot):
             is_own = whose(snapshot) == str(target.cluster)
             command = typed.suggest({"from_cluster": None if is_own else whose(snapshot)})
             return f"to put the data of {whose(snapshot)} into {target.cluster}\n{command}"

@@ -15,21 +15,21 @@ class Paint:
         return f"\x1b[{code}m{text}\x1b[0m" if self.on and text else text
 
     def bold(self, text: str) -> str:
-        """For what is important."""
+        """Make important text bold."""
         return self._wrap("1", text)
 
     def dim(self, text: str) -> str:
-        """For what is not important."""
+        """Dim unimportant text."""
         return self._wrap("2", text)
 
     def good(self, text: str) -> str:
-        """For a good state."""
+        """Colour a good state green."""
         return self._wrap("32", text)
 
     def warn(self, text: str) -> str:
-        """For something to check."""
+        """Colour something to check yellow."""
         return self._wrap("33", text)
 
     def bad(self, text: str) -> str:
-        """For an error or a bad state."""
+        """Colour an error or a bad state red."""
         return self._wrap("1;31", text)

@@ -10,6 +10,7 @@ import inspect
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any, cast
 
 import typer
@@ -30,7 +31,7 @@ UsageProblem = typer.TyperException
 
 #: set by the script that `hasteward completion` prints
 _COMPLETION = "_HASTEWARD_COMPLETE"
-_WIDTH = {"max_content_width": 100, "help_option_names": ["-h", "--help"]}
+_CONTEXT_SETTINGS = {"max_content_width": 100, "help_option_names": ["-h", "--help"]}
 _ABOUT = "Triage, repair, backup and restore of database clusters."
 
 
@@ -50,6 +51,10 @@ class Invocation:
     settings: Sequence[Setting]
     ignored: Sequence[str] = ()
 
+    def command_words(self) -> list[str]:
+        """Return the name of the command and its positional arguments, without flags."""
+        return [*self.command.split(), *chain.from_iterable(self.arguments.values())]
+
 
 @dataclass(frozen=True, slots=True)
 class Contributed:
@@ -65,20 +70,20 @@ Installed = Callable[[], "Plugins"]
 _Declaration = tuple[str, type, Any]
 
 
-def _merged(engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
-    """One option for each name, with the help texts of all engines that have it."""
-    found: dict[str, list[Setting]] = {}
-    for settings in engines.values():
-        for one in settings:
-            found.setdefault(one.name, []).append(one)
-    return [
-        replace(same[0], help=" ".join(f"{one.engine}: {one.help}" for one in same))
-        for same in found.values()
-    ]
+def _merge_engine_options(engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
+    """Return one option for each name, with the help texts of all engines that have that option."""
+    by_name: dict[str, list[Setting]] = {}
+    for option in chain.from_iterable(engines.values()):
+        by_name.setdefault(option.name, []).append(option)
+    merged = []
+    for options in by_name.values():
+        text = " ".join(f"{option.engine}: {option.help}" for option in options)
+        merged.append(replace(options[0], help=text))
+    return merged
 
 
 def _parameters(declarations: Sequence[_Declaration]) -> list[Any]:
-    """Let typer make parameters. It reads them from the signature of a function."""
+    """Create typer's parameters. Typer only reads them from a signature, so a dummy function is given one."""
 
     def function() -> None: ...
 
@@ -98,51 +103,56 @@ def _parameters(declarations: Sequence[_Declaration]) -> list[Any]:
 
 
 def _option(setting: Setting, note: str = "", *, hidden: bool = False) -> _Declaration:
-    decls = [f"{setting.flag}/--no-{setting.flag[2:]}" if setting.negated else setting.flag]
+    """Declare a setting as an option for typer. `note` replaces the setting's help text."""
+    spellings = [f"{setting.flag}/--no-{setting.flag[2:]}" if setting.negated else setting.flag]
     if setting.short:
-        decls.append(setting.short)
+        spellings.append(setting.short)
     facts = [f"env: {', '.join(setting.env)}"] if setting.env else []
     if setting.default not in (None, False, ()):
-        facts.append(f"default: {_shown(setting.default)}")
+        facts.append(f"default: {_format_default(setting.default)}")
     text = note or setting.help
-    boolean = setting.kind is Kind.BOOLEAN
+    is_boolean = setting.kind is Kind.BOOLEAN
     option = typer.Option(
         None,
-        *decls,
+        *spellings,
         show_default=False,
         hidden=hidden,
-        metavar=None if boolean else (setting.metavar or "|".join(setting.choices) or "VALUE"),
+        metavar=None if is_boolean else (setting.metavar or "|".join(setting.choices) or "VALUE"),
         help=f"{text}  [{'; '.join(facts)}]" if facts else text,
         autocompletion=_completer(setting),
     )
-    return setting.name, bool if boolean else list[str] if setting.kind is Kind.LIST else str, option
+    value_types: dict[Kind, type] = {Kind.BOOLEAN: bool, Kind.LIST: list[str]}
+    return setting.name, value_types.get(setting.kind, str), option
 
 
 def _argument(argument: Argument) -> _Declaration:
-    word = ("|".join(argument.choices) or argument.name.upper()) + ("..." if argument.several else "")
+    """Declare a positional argument for typer."""
+    word = "|".join(argument.choices) or argument.name.upper()
+    if argument.several:
+        word += "..."
     positional = typer.Argument(
         ... if argument.required else None,
         metavar=word if argument.required else f"[{word}]",
-        autocompletion=_offer(lambda: argument.choices),
+        autocompletion=_prefix_completer(lambda: argument.choices),
     )
     return argument.name, list[str] if argument.several else str, positional
 
 
-def _shown(default: object) -> str:
+def _format_default(default: object) -> str:
     if default is True:
         return "yes"
     return str(int(default)) if isinstance(default, float) else str(default)
 
 
-def _offer(words: Callable[[], Sequence[str]]) -> Callable[[str], list[str]]:
-    """A completion function that offers the words with the typed prefix."""
+def _prefix_completer(words: Callable[[], Sequence[str]]) -> Callable[[str], list[str]]:
+    """Return a function for shell completion that offers the words with the typed prefix."""
     return lambda incomplete: [word for word in words() if word.startswith(incomplete)]
 
 
 def _completer(setting: Setting) -> Callable[[str], list[str]] | None:
     if setting.name == "engine":
-        return _offer(lambda: sorted(installed().plugins().engines))
-    return _offer(lambda: setting.choices) if setting.choices else None
+        return _prefix_completer(lambda: sorted(installed().plugins().engines))
+    return _prefix_completer(lambda: setting.choices) if setting.choices else None
 
 
 class VerbCommand(TyperCommand):
@@ -154,57 +164,76 @@ class VerbCommand(TyperCommand):
         self.settings = catalog.settings_of(command)
         self.engines = catalog.engine_options(command)
         self._catalog = catalog
-        self._everything = False
-        self._of_engines = [setting for setting in _merged(self.engines) if setting.has_flag]
+        self._wants_full_help = False
+        self._of_engines = [setting for setting in _merge_engine_options(self.engines) if setting.has_flag]
         self._unused = unused_flags((*self.settings, *self._of_engines)) if verb.ignores else []
-        parameters = [_argument(one) for one in verb.arguments]
-        parameters += [_option(one, verb.notes.get(one.name, "")) for one in self.settings if one.has_flag]
+        parameters = [_argument(argument) for argument in verb.arguments]
+        parameters += [
+            _option(setting, verb.notes.get(setting.name, ""))
+            for setting in self.settings
+            if setting.has_flag
+        ]
         parameters += map(_option, self._of_engines)
         parameters += [_option(setting, hidden=True) for setting in self._unused]
         super().__init__(
             command.rpartition(" ")[2],
             params=_parameters(parameters),
             help=f"{verb.help}\n\n{verb.details}".strip(),
-            context_settings={**_WIDTH, "allow_extra_args": True},
+            context_settings={**_CONTEXT_SETTINGS, "allow_extra_args": True},
             rich_markup_mode=None,
         )
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Replace ``--deep`` with ``--deep=yes``, because typer has no options with an optional value."""
-        bare = {one.flag: f"{one.flag}={one.bare}" for one in self.settings if one.bare}
-        self._everything = help_text.ALL in args
+        bare = {setting.flag: f"{setting.flag}={setting.bare}" for setting in self.settings if setting.bare}
+        self._wants_full_help = help_text.ALL in args
         return super().parse_args(ctx, respelled(args, {**bare, help_text.ALL: "--help"}))
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
         """Print its own options and examples, then the shared options, then the exit statuses."""
-        records = {one.name: one.get_help_record(ctx) for one in self.params}
+        records = {parameter.name: parameter.get_help_record(ctx) for parameter in self.params}
         page = help_text.CommandHelp(self.command, self.verb, self.settings, self._of_engines, records)
-        (page.write_all if self._everything else page.write)(formatter)
+        if self._wants_full_help:
+            page.write_all(formatter)
+        else:
+            page.write(formatter)
 
     def invoke(self, ctx: Any) -> Invocation:
-        """Collect the values that were given before and after the command."""
+        """Collect and check the values that were given before and after the command, without running it."""
+        verb = self.verb
         given = {name: value for name, value in ctx.params.items() if value not in (None, ())}
         if ctx.args:
-            given["cluster"] = self._stray(ctx, given)
-        arguments = {one.name: self._words(ctx, one, given.pop(one.name, ())) for one in self.verb.arguments}
-        names = {setting.name for setting in (*self.settings, *self._unused)}
-        for setting in LEADING:
-            if (value := ctx.find_root().params.get(setting.name)) in (None, ()):
-                continue
-            if setting.name not in names:
-                ctx.fail(f"{setting.flag} has no meaning for {self.command!r}.")
-            given.setdefault(setting.name, value)
+            given["cluster"] = self._bare_cluster_name(ctx, given)
+        arguments = {}
+        for argument in verb.arguments:
+            arguments[argument.name] = self._words(ctx, argument, given.pop(argument.name, ()))
+        self._add_leading_flags(ctx, given)
         ignored = self._take_unused(ctx, given)
-        if (owner := self.verb.engine) and given.setdefault("engine", owner).lower() != owner.lower():
-            ctx.fail(f"{self.command!r} is a command of engine {owner}, not of {given['engine']}.")
-        verb, settings, engines = self.verb, self.settings, self.engines
+        if owner := verb.engine:
+            given.setdefault("engine", owner)
+            if given["engine"].lower() != owner.lower():
+                ctx.fail(f"{self.command!r} is a command of engine {owner}, not of {given['engine']}.")
+        settings = self.settings
+        engines = self.engines
         if verb.plain and not given.get(verb.plain.unless.name):
             settings = self._plain_settings(ctx, verb.plain, given)
-            verb, engines = verb.plain.command, {}
-        # a key of the file may be for another command, whose setting has the name of one of ours
+            verb = verb.plain.command
+            engines = {}
+        # a per-run setting of this command must not hide another command's file setting of the same name
         own = [setting for setting in settings if setting.in_file or setting.engine]
         known = KnownSettings((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
         return Invocation(self.command, verb, given, arguments, engines, known, settings, ignored)
+
+    def _add_leading_flags(self, ctx: Any, given: dict[str, Any]) -> None:
+        """Add the flags that precede the command to `given`. A flag after the command takes precedence."""
+        accepted = {setting.name for setting in (*self.settings, *self._unused)}
+        for setting in LEADING:
+            value = ctx.find_root().params.get(setting.name)
+            if value in (None, ()):
+                continue
+            if setting.name not in accepted:
+                ctx.fail(f"{setting.flag} has no meaning for {self.command!r}.")
+            given.setdefault(setting.name, value)
 
     def _plain_settings(self, ctx: Any, plain: PlainForm, given: Mapping[str, Any]) -> list[Setting]:
         """Return the settings of the plain form, and refuse the flags that only the full command has."""
@@ -215,7 +244,11 @@ class VerbCommand(TyperCommand):
         return accepted
 
     def _take_unused(self, ctx: Any, given: dict[str, Any]) -> list[str]:
-        """Remove the global flags that the command has no use for. Returns those that are not the default."""
+        """Remove the global flags that the command does not use, and return the flags to warn about.
+
+        A flag with its default value is dropped silently. A flag that the command may not ignore is a usage
+        error, because the user would expect it to limit what is changed.
+        """
         unused = [flag for flag in self._unused if given.pop(flag.name, flag.default) != flag.default]
         for setting in unused:
             if setting.name not in self.verb.ignores:
@@ -224,14 +257,17 @@ class VerbCommand(TyperCommand):
 
     @staticmethod
     def _words(ctx: Any, argument: Argument, typed: str | Sequence[str]) -> tuple[str, ...]:
+        """Return the words of a positional argument, after checking them against its choices."""
         words = (typed,) if isinstance(typed, str) else tuple(typed)
-        for word in words if argument.choices else ():
-            if word not in argument.choices:
+        for word in words:
+            if argument.choices and word not in argument.choices:
                 ctx.fail(f"{word!r} is not one of {', '.join(argument.choices)}.")
         return words
 
-    def _stray(self, ctx: Any, given: Mapping[str, Any]) -> str:
-        """Accept the cluster's name without ``-c`` if the command does. Otherwise raise the error."""
+    def _bare_cluster_name(self, ctx: Any, given: Mapping[str, Any]) -> str:
+        """Return the one extra word as the cluster's name, if the command allows that. Else raise
+        BadUsage.
+        """
         about_cluster = self.verb.about_cluster and not self.verb.arguments
         unnamed = "cluster" not in given and ctx.find_root().params.get("cluster") is None
         if self.verb.bare_cluster and unnamed and len(ctx.args) == 1:
@@ -242,7 +278,8 @@ class VerbCommand(TyperCommand):
         )
 
     def _options_of_engines(self) -> list[Setting]:
-        return [one for each in engine_settings(self._catalog.plugins().options).values() for one in each]
+        by_engine = engine_settings(self._catalog.plugins().options)
+        return list(chain.from_iterable(by_engine.values()))
 
 
 class ContributedCommand(TyperCommand):
@@ -270,7 +307,7 @@ class Group(TyperGroup):
     def __init__(self, catalog: Catalog, prefix: str = "", **more: Any) -> None:
         self.prefix = prefix
         self._catalog = catalog
-        super().__init__(context_settings=dict(_WIDTH), rich_markup_mode=None, **more)
+        super().__init__(context_settings=dict(_CONTEXT_SETTINGS), rich_markup_mode=None, **more)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Show the help text if there are no arguments."""
@@ -280,23 +317,23 @@ class Group(TyperGroup):
         return [spec for name, spec in self._catalog.specs().items() if name.startswith(self.prefix)]
 
     def list_commands(self, ctx: Any) -> list[str]:
-        """The words that can come next."""
+        """Return the words that can follow this group's prefix on the command line."""
         del ctx
         return list(dict.fromkeys(spec.name.removeprefix(self.prefix).split()[0] for spec in self._specs()))
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
-        """Import and return the command; None if it does not exist."""
+        """Import and return the command or subgroup; None if it does not exist."""
         del ctx
-        name, catalog = self.prefix + cmd_name, self._catalog
+        name = self.prefix + cmd_name
+        catalog = self._catalog
         if catalog.is_group(name):
             return Group(catalog, f"{name} ", name=cmd_name)
-        if (spec := catalog.spec(name)) is None:
+        spec = catalog.spec(name)
+        if spec is None:
             return None
-        return (
-            VerbCommand(name, catalog)
-            if catalog.find(name)
-            else ContributedCommand(spec, catalog.target(spec))
-        )
+        if catalog.find(name):
+            return VerbCommand(name, catalog)
+        return ContributedCommand(spec, catalog.target(spec))
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
         """Print the commands, without importing them."""
@@ -317,19 +354,19 @@ class Group(TyperGroup):
 
 
 def unknown_option(option: str, command: str, plugins: Installed) -> str:
-    """An error text that names the commands which accept the option; "" if there are none."""
+    """Return an error text that names the commands which accept the option; "" if there are none."""
     catalog = Catalog(plugins)
-    takers = [
+    accepting = [
         name
         for name, verb in catalog.commands().items()
         if not verb.every_setting
-        and any(option in {one.flag, one.short} for one in catalog.settings_of(name))
+        and any(option in {setting.flag, setting.short} for setting in catalog.settings_of(name))
     ]
-    return f"{option} is an option of {', '.join(takers)}, not of {command}" if takers else ""
+    return f"{option} is an option of {', '.join(accepting)}, not of {command}" if accepting else ""
 
 
 def root(catalog: Catalog) -> Group:
-    """The whole command line."""
+    """Build the top-level command group, with the flags that may precede a command."""
     return Group(catalog, name="hasteward", help=_ABOUT, params=_parameters([*map(_option, LEADING)]))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering
@@ -45,7 +46,7 @@ class PolicyRepositories:
 
 
 def may_be_in_kubernetes(inputs: Inputs) -> bool:
-    """Whether the settings name a cluster, and do not say that it runs on a host."""
+    """Return whether the settings name a cluster, and do not say that it runs on a host."""
     settings = inputs.settings
     if not all(name in settings for name in ("engine", "namespace", "cluster", "kubeconfig")):
         return False
@@ -61,7 +62,8 @@ def clusters_named(inputs: Inputs, name: str, *, namespace: str, engine: str) ->
     engines = [candidate for candidate in discovering(run) if engine.lower() in {"", candidate.info.name}]
     listed, unread = Search(inputs.access, namespace, inputs.engine_options()).all(run, engines)
     if unread:
-        return unread[0][1]
+        _engine, failure = unread[0]
+        return failure
     return [candidate for _, candidate in listed if candidate.cluster.name == name]
 
 
@@ -81,7 +83,10 @@ def _lacks_repository(settings: Settings) -> bool:
 
 
 def with_assumed_flags(settings: Settings, flags: dict[str, str]) -> Settings:
-    """Add flags that were not typed. `of_repository` goes: the repository is in the cluster's Kubernetes."""
+    """Return the settings with `flags` added as if they were typed.
+
+    `of_repository` is reset, because the repository is declared in the same Kubernetes as the cluster.
+    """
     assumed = [
         replace(settings.resolved(name), value=value, origin=Origin.FLAG, place=FROM_POLICY)
         for name, value in flags.items()
@@ -97,7 +102,10 @@ def _policy_of_cluster(inputs: Inputs) -> PolicyRepositories | None:
 
 
 def _policy_of_source(inputs: Inputs) -> PolicyRepositories | None:
-    """The backup for ``--from-cluster [ENGINE/]NAMESPACE/NAME`` is where the source's policy has put it."""
+    """Return the policy's repositories for ``--from-cluster [ENGINE/]NAMESPACE/NAME``, or None.
+
+    The backup to restore is where the source's policy has put it.
+    """
     source = inputs.settings.text("from_cluster") if "from_cluster" in inputs.settings else ""
     place, _, name = source.rpartition("/")
     engine, _, namespace = place.rpartition("/")
@@ -107,27 +115,30 @@ def _policy_of_source(inputs: Inputs) -> PolicyRepositories | None:
 
 
 def _policy_of(inputs: Inputs, name: str, *, namespace: str, engine: str) -> PolicyRepositories | None:
-    """Return None if no policy is known. Raises InvalidInput if the cluster's policy cannot be used."""
+    """Return the repositories of the named cluster's policy; None if there is no such cluster or policy.
+
+    Raises InvalidInput if the name is ambiguous or the policy cannot be read.
+    """
     run = inputs.execution
     clusters = clusters_named(inputs, name, namespace=namespace, engine=engine)
     if isinstance(clusters, Unread):
-        raise _unusable(name, clusters.reason)
+        raise _unknown_policy_error(name, clusters.reason)
     if not clusters:
         return None
     if len(clusters) > 1:
         namesakes = " and ".join(str(candidate.cluster) for candidate in clusters)
-        raise _unusable(name, f"{namesakes} have this name; choose with --namespace or --engine")
+        raise _unknown_policy_error(name, f"{namesakes} have this name; choose with --namespace or --engine")
     try:
         answers = run.plugins.collect(
             "cluster_repositories", run=run, access=inputs.access, cluster=clusters[0]
         )
     except HastewardError as error:
-        raise _unusable(name, error.message) from error
-    locations = tuple(location for answer in answers for location in answer)
+        raise _unknown_policy_error(name, error.message) from error
+    locations = tuple(chain.from_iterable(answers))
     return PolicyRepositories(clusters[0].cluster, locations) if locations else None
 
 
-def _unusable(name: str, reason: str) -> InvalidInput:
+def _unknown_policy_error(name: str, reason: str) -> InvalidInput:
     return InvalidInput(
         f"--backups-path is required, because the policy of {name} is not known: {reason}",
         hint="give --backups-path or HASTEWARD_BACKUPS_PATH",

@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 from hasteward.cli.inputs import Inputs
@@ -21,57 +22,76 @@ from hasteward.domain.saved import NotText, text_of
 from hasteward.kit.small_file import read_small
 from hasteward.ports.request import RepositoryRequest
 
-#: the settings that such a table can have
-REPOSITORY_SETTINGS = {one.name: one for one in REPOSITORY if not one.secret}
+#: the settings that a table ``[repositories.NAME]`` can have
+REPOSITORY_SETTINGS = {setting.name: setting for setting in REPOSITORY if not setting.secret}
 RESTIC_VARIABLES = ("RESTIC_REPOSITORY", "RESTIC_REPOSITORY_FILE")
 
 
 def with_repository(settings: Settings) -> Settings:
     """If ``--backups-path`` is the name of a table, use that table's settings. Only flags override them."""
-    said = "backups_path" in settings and table_values(settings.file, settings.text("backups_path"))
-    if not said:
+    if "backups_path" not in settings:
         return settings
-    typed = {one.setting.name for one in settings.all() if one.origin is Origin.FLAG} - {"backups_path"}
+    values = table_values(settings.file, settings.text("backups_path"))
+    if not values:
+        return settings
+    overridden = {given.setting.name for given in settings.all() if given.origin is Origin.FLAG}
+    overridden.discard("backups_path")
     by_flag = settings.resolved("backups_path").origin is Origin.FLAG
-    said = {name: replace(one, by_flag=by_flag) for name, one in said.items() if name not in typed}
+    values = {
+        name: replace(value, by_flag=by_flag) for name, value in values.items() if name not in overridden
+    }
+    of_repository = Settings(_override(settings.of_repository, values), settings.file)
+    return Settings(_override(settings, without_access(values)), settings.file, of_repository)
 
-    def changed(base: Settings, by: Mapping[str, Resolved]) -> list[Resolved]:
-        return [by.get(one.setting.name, one) for one in base.all()]
 
-    own = Settings(changed(settings.of_repository, said), settings.file)
-    return Settings(changed(settings, without_access(said)), settings.file, own)
+def _override(settings: Settings, overrides: Mapping[str, Resolved]) -> list[Resolved]:
+    return [overrides.get(value.setting.name, value) for value in settings.all()]
 
 
 def with_default_repository(typed: TypedCommand) -> Settings:
-    """The settings of the run. If they have no repository: with the file's only one, else with restic's."""
-    settings, verb = typed.session.settings, typed.asked.verb
+    """Return the run's settings, with a default repository if none is given.
+
+    The default is the only repository of the configuration file. If the file has no repositories, it comes
+    from restic's own variables.
+    """
+    settings = typed.session.settings
+    verb = typed.asked.verb
     if not typed.omits("backups_path"):
         return settings
-    place = settings.resolved("backups_path")
+    backups_path = settings.resolved("backups_path")
+    variables = [name for name in RESTIC_VARIABLES if typed.environ.get(name)]
     if names := list(tables(settings.file, "repositories")):
         if len(names) == 1 and verb.opens_repository(settings):
-            place = replace(place, value=names[0], origin=Origin.FILE, place=str(settings.file.path))
-    elif (variables := list(filter(typed.environ.get, RESTIC_VARIABLES))) and _takes_restics(typed):
+            backups_path = replace(
+                backups_path, value=names[0], origin=Origin.FILE, place=str(settings.file.path)
+            )
+    elif variables and _uses_restic_variables(typed):
         location = expand_home(_location(variables, typed.environ))
-        place = replace(place, value=location, origin=Origin.ENVIRONMENT, place=variables[0])
-    own = Settings((*settings.of_repository.all(), place), settings.file)
-    return Settings((*settings.all(), place), settings.file, own)
+        backups_path = replace(backups_path, value=location, origin=Origin.ENVIRONMENT, place=variables[0])
+    of_repository = Settings((*settings.of_repository.all(), backups_path), settings.file)
+    return Settings((*settings.all(), backups_path), settings.file, of_repository)
 
 
 def declared_repositories(inputs: Inputs) -> list[str]:
-    """The names that plugins know, such as BackupRepositories; none if the settings have a repository."""
-    settings, run = inputs.settings, inputs.execution
+    """Return the repositories that plugins know, such as BackupRepositories; none if any is configured."""
+    settings = inputs.settings
     is_set = settings.resolved("backups_path").origin is not Origin.DEFAULT
-    if not (is_set or tables(settings.file, "repositories")):
-        with suppress(HastewardError):  # without Kubernetes, what is missing is the path
-            listed = run.plugins.collect("repositories", run=run, access=inputs.access)
-            return [repository.name for repositories in listed for repository in repositories]
+    if is_set or tables(settings.file, "repositories"):
+        return []
+    run = inputs.execution
+    with suppress(HastewardError):  # without Kubernetes, the error to report is the missing path
+        listings = run.plugins.collect("repositories", run=run, access=inputs.access)
+        return [repository.name for repository in chain.from_iterable(listings)]
     return []
 
 
-def _takes_restics(typed: TypedCommand) -> bool:
-    """They may be set for other backups, and must not change a command that does without them."""
-    session, verb = typed.session, typed.asked.verb
+def _uses_restic_variables(typed: TypedCommand) -> bool:
+    """Return whether the command should take its repository from ``RESTIC_REPOSITORY`` or its file.
+
+    These variables may be set for unrelated backups, and must not change a command that works without them.
+    """
+    session = typed.session
+    verb = typed.asked.verb
     if verb.repository_on_demand and declared_repositories(session):
         return False
     if verb.opens_repository(session.settings) or verb.without_file or verb.every_setting:
@@ -81,7 +101,8 @@ def _takes_restics(typed: TypedCommand) -> bool:
 
 
 def _location(variables: Sequence[str], environ: Mapping[str, str]) -> str:
-    if variables[1:]:
+    """Return the location from the restic variable that is set. Raises InvalidInput if both are set."""
+    if len(variables) > 1:
         both = " and ".join(variables)
         raise InvalidInput(f"{both} exclude each other", hint="unset one of them", code="setting.conflict")
     value = environ[variables[0]]
@@ -92,37 +113,44 @@ def _location(variables: Sequence[str], environ: Mapping[str, str]) -> str:
         raise InvalidInput(f"{variables[0]}: {value} cannot be read: {why}", code="setting.invalid") from None
 
 
-def without_access(said: Mapping[str, Resolved]) -> dict[str, Resolved]:
-    """The values of a repository's table that apply to the whole run. Its `kubeconfig` and `context` lead
-    only to its Secret: a database of the same name in that Kubernetes cluster is another database.
+def without_access(values: Mapping[str, Resolved]) -> dict[str, Resolved]:
+    """Return the values of a repository's table without `kubeconfig` and `context`.
+
+    These two lead only to the repository's Secret. Applied to the whole run, they could select a database of
+    the same name in another Kubernetes cluster.
     """
-    return {name: one for name, one in said.items() if one.setting not in ACCESS}
+    return {name: value for name, value in values.items() if value.setting not in ACCESS}
 
 
 def named_repository(inputs: Inputs, name: str) -> RepositoryRequest:
-    """Another repository than that of the run. If `name` is not a table, it is a path or a URL, which uses
-    the password and credentials of the run.
+    """Build the request for a second repository, given as a table's name, a path or a URL.
+
+    A path or a URL uses the password and credentials of the run, unless the run's repository comes from a
+    table or a plugin.
     """
-    chosen = inputs.settings
-    said = table_values(chosen.file, name)
-    if not said:
-        place = chosen.resolved("backups_path")
-        declared = inputs.lookup(name) or inputs.lookup(chosen.text("backups_path"))
-        if place.origin is not Origin.TABLE and not declared:
+    settings = inputs.settings
+    values = table_values(settings.file, name)
+    if not values:
+        backups_path = settings.resolved("backups_path")
+        declared = inputs.lookup(name) or inputs.lookup(settings.text("backups_path"))
+        if backups_path.origin is not Origin.TABLE and not declared:
             return replace(inputs.repository(), location=expand_home(name))
         # the password and credentials of the run belong only to its own repository
-        said = {"backups_path": replace(place, value=expand_home(name), origin=Origin.FLAG)}
+        values = {"backups_path": replace(backups_path, value=expand_home(name), origin=Origin.FLAG)}
     # flags for the API server apply to all repositories of the run
-    way = {one.name: chosen.resolved(one.name) for one in ACCESS}
-    said = {key: one for key, one in way.items() if one.origin is Origin.FLAG} | said
-    return Inputs(resolve_job(REPOSITORY, said, os.environ, chosen.file), inputs.execution).repository()
+    for setting in ACCESS:
+        given = settings.resolved(setting.name)
+        if given.origin is Origin.FLAG:
+            values.setdefault(setting.name, given)
+    return Inputs(resolve_job(REPOSITORY, values, os.environ, settings.file), inputs.execution).repository()
 
 
 def table_values(file: ConfigFile, name: str) -> dict[str, Resolved]:
-    """The values of the table; none if it does not exist."""
+    """Return the values of the table ``[repositories.NAME]``; empty if it does not exist."""
     table = tables(file, "repositories").get(name)
     if table is None:
         return {}
-    if "backups_path" not in (said := table.resolved(REPOSITORY_SETTINGS)):
+    values = table.resolved(REPOSITORY_SETTINGS)
+    if "backups_path" not in values:
         raise table.lacks("backups_path")
-    return said
+    return values

@@ -40,9 +40,12 @@ if TYPE_CHECKING:
 
 
 def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> int:
-    """Run the command. Until there is a session, errors are raised to `main`; later ones are printed here."""
-    typed = typed_settings(asked, environ)
-    session = Session(asked.command, typed, arguments=asked.arguments, world=world)
+    """Run the command, print its answer or its error, and return the exit status.
+
+    Errors that occur before there is a session are raised, and `main` prints them.
+    """
+    settings = typed_settings(asked, environ)
+    session = Session(asked.command, settings, arguments=asked.arguments, world=world)
     command = TypedCommand(asked, session, environ)
     answers: list[Answer] = []
 
@@ -50,7 +53,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     def prepare() -> None:
         if switched_off():
             session.execution.plugins.require_known()
-        if report := typed.text("report"):
+        if report := settings.text("report"):
             session.execution.report_to(report)
         for flag in asked.ignored:
             session.execution.warn("option.unused", f"{flag} has no effect on {asked.command}")
@@ -60,22 +63,23 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
 
     @_explaining(command)
     def act() -> tuple[Any, ExitCode]:
-        answers.append(_act(command))
+        answers.append(_execute(command))
         return answers[0].data, answers[0].exit_code
 
     finished = session.execution.start(
         act, prepare=prepare, may_idle=asked.verb.may_idle, observed=asked.verb.observed
     )
-    told = summarized(finished.answer(), session.console)
+    status = summarized(finished.answer(), session.console)
     if finished.error is None:
-        return _deliver(session, finished, answers[0], asked.verb) or told
-    words = [word for one in asked.arguments.values() for word in one]
-    _fail(session, finished, finished.error, partial(repeated, [*asked.command.split(), *words], typed))
-    return told
+        return _print_answer(session, finished, answers[0], asked.verb) or status
+    _print_failure(
+        session, finished, finished.error, again_with=partial(repeated, asked.command_words(), settings)
+    )
+    return status
 
 
 def typed_settings(asked: Invocation, environ: Mapping[str, str]) -> Settings:
-    """The settings from the flags, the environment and the top of the file."""
+    """Resolve the settings from the flags, the environment and the top of the file, without tables."""
     if asked.verb.without_file:
         return resolve_job(asked.settings, {}, environ, ConfigFile(), asked.engines, asked.given)
     return resolve(asked.settings, asked.given, environ, asked.known, asked.engines)
@@ -83,6 +87,7 @@ def typed_settings(asked: Invocation, environ: Mapping[str, str]) -> Settings:
 
 @contextmanager
 def _explaining(command: TypedCommand) -> Iterator[None]:
+    """Improve an InvalidInput from the block: name the clusters, repositories or backups that do exist."""
     try:
         yield
     except InvalidInput as error:
@@ -94,8 +99,9 @@ def _explaining(command: TypedCommand) -> Iterator[None]:
 
 
 def _complete_settings(command: TypedCommand) -> None:
-    """Add what a snapshot's id and the names of the cluster and the repository stand for."""
-    session, console = command.session, command.session.console
+    """Fill in the settings that were not typed: from Kubernetes, the snapshot id and the named tables."""
+    session = command.session
+    console = session.console
     console.complete = partial(completed, session.settings, confirm=not console.interactive)
     without_table = may_be_in_kubernetes(session) and not has_table(session)
     if without_table:
@@ -109,7 +115,8 @@ def _complete_settings(command: TypedCommand) -> None:
         if command.omits("cluster"):
             with_only_cluster(command)
         # a cluster that only its snapshot describes has no table, even if one has its name
-        if session.settings.text("cluster") and not all(map(command.assumed.get, ("engine", "cluster"))):
+        is_from_snapshot = command.assumed.get("engine") and command.assumed.get("cluster")
+        if session.settings.text("cluster") and not is_from_snapshot:
             with_cluster(command.in_full, session, command.environ)
     if without_table and may_be_in_kubernetes(session):
         with_declared_options(command)
@@ -119,12 +126,14 @@ def _complete_settings(command: TypedCommand) -> None:
     console.complete = partial(completed, session.settings, confirm=not console.interactive)
     if "backups_path" in session.settings:
         session.use(with_repository(with_default_repository(command)))
-        if (location := session.settings.resolved("backups_path")).place in RESTIC_VARIABLES:
+        location = session.settings.resolved("backups_path")
+        if location.place in RESTIC_VARIABLES:
             session.journal.emit(StepDone("repository", f"{location.shown}, from {location.place}"))
     session.log_settings()
 
 
-def _act(command: TypedCommand) -> Answer:
+def _execute(command: TypedCommand) -> Answer:
+    """Carry out the command, repeatedly with ``--watch``. An empty listing gets hints on similar backups."""
     session = command.session
     work = command.asked.verb.run(session)
     if not isinstance(work, Work):
@@ -147,12 +156,13 @@ def _require_metrics(asked: Invocation, session: Session) -> None:
         commands = Catalog(lambda: session.execution.plugins).commands()
         raise InvalidInput(
             f"{asked.command} has no metrics, so --output prometheus has no meaning for it",
-            hint=f"these have: {', '.join(name for name, one in commands.items() if one.metrics)}",
+            hint=f"these have: {', '.join(name for name, command in commands.items() if command.metrics)}",
             code="output.no_metrics",
         )
 
 
-def _deliver(session: Session, finished: Finished, answer: Answer, command: Command) -> int:
+def _print_answer(session: Session, finished: Finished, answer: Answer, command: Command) -> int:
+    """Print the answer in the requested format, and return the exit status."""
     console = session.console
     try:
         if console.mode is OutputMode.HUMAN and answer.to_stderr:
@@ -170,42 +180,49 @@ def _deliver(session: Session, finished: Finished, answer: Answer, command: Comm
     return answer.exit_code
 
 
-def _fail(
+def _print_failure(
     session: Session, finished: Finished, error: HastewardError, again_with: Callable[[str], str]
 ) -> None:
+    """Print the error of a run. If only the confirmation is missing, suggest the command with ``--yes``.
+
+    `again_with` returns the typed command line plus a flag, or "" if that would show a secret.
+    """
     if session.console.mode.has_envelope:
         print_envelope(session.console, finished.answer())
-    if error.code == "gate.yes" and (again := again_with("--yes")):
+    again = again_with("--yes") if error.code == "gate.yes" else ""
+    if again:
         error.hint = f"{error.hint}: {again}"
         # as it was typed: with --engine added, the name of a table would be taken for that of a cluster
         session.console.complete = lambda command: command
-    _say(session.console, error)
+    _print_error(session.console, error)
 
 
 def failed(error: Exception, arguments: Sequence[str]) -> int:
     """Print an error from before the settings were known, in the format that the arguments ask for."""
-    told = known(error)
-    if told.code in {"usage", "config.unknown_key"} and (off := switched_off()):
-        told.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
+    failure = known(error)
+    if failure.code in {"usage", "config.unknown_key"}:
+        if off := switched_off():
+            failure.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
     mode = OutputMode.HUMAN
-    wanted = _peek(arguments, "--output", "HASTEWARD_OUTPUT")
+    wanted = _peek_option(arguments, "--output", "HASTEWARD_OUTPUT")
     if wanted in set(OutputMode):
         mode = OutputMode(wanted)
     verbose = not {"-v", "--verbose"}.isdisjoint(arguments)
     log = None
-    if _peek(arguments, "--log-format", "HASTEWARD_LOG_FORMAT") == "json":
-        log = Log({"command": _command(arguments), "run": ""}, SystemClock().now)
+    if _peek_option(arguments, "--log-format", "HASTEWARD_LOG_FORMAT") == "json":
+        log = Log({"command": _command_name(arguments), "run": ""}, SystemClock().now)
     console = Console(mode, color=not os.environ.get("NO_COLOR"), verbose=verbose, log=log)
     hide_environment(console)
-    made = _early_envelope(arguments, told)
-    status = summarized(made, console)
+    answer = _early_envelope(arguments, failure)
+    status = summarized(answer, console)
     if mode.has_envelope:
-        print_envelope(console, made)
-    _say(console, told)
+        print_envelope(console, answer)
+    _print_error(console, failure)
     return status
 
 
-def _peek(arguments: Sequence[str], flag: str, variable: str) -> str:
+def _peek_option(arguments: Sequence[str], flag: str, variable: str) -> str:
+    """Return the value of `flag` in unparsed arguments, else the value of the environment `variable`."""
     for word, following in itertools.pairwise([*arguments, ""]):
         if word == flag:
             return following
@@ -214,23 +231,26 @@ def _peek(arguments: Sequence[str], flag: str, variable: str) -> str:
     return os.environ.get(variable, "")
 
 
-def _command(arguments: Sequence[str]) -> str:
-    """The command in the arguments. Returns only known words, because any other may be a secret."""
+def _command_name(arguments: Sequence[str]) -> str:
+    """Return the built-in command in the arguments, or "". Unknown words are not used: they may be secret."""
     words = " ".join(arguments).split()
-    return next((one.name for one in built_in().commands if set(one.name.split()) <= set(words)), "")
+    return next((spec.name for spec in built_in().commands if set(spec.name.split()) <= set(words)), "")
 
 
-def _say(console: Console, error: HastewardError) -> None:
+def _print_error(console: Console, error: HastewardError) -> None:
+    """Print an error with its hint; with ``--verbose``, also the traceback of an internal error."""
     hint = error.hint
-    if error.code == "internal" and console.verbose and (cause := error.__cause__):
+    cause = error.__cause__
+    if error.code == "internal" and console.verbose and cause:
         console.note("".join(traceback.format_exception(cause)).splitlines())
         hint = "report this"
     console.error(error.message, hint)
 
 
 def _early_envelope(arguments: Sequence[str], error: HastewardError) -> Envelope:
+    """Build the JSON envelope for an error that occurred before the run began."""
     return envelope(
-        command=_command(arguments),
+        command=_command_name(arguments),
         run="",
         exit_code=error.exit_code,
         begun=SystemClock().now(),

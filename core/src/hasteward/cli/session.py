@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -61,13 +62,13 @@ class Session(Inputs):
         world = world or World(child_processes=True, has_kubernetes=has_kubernetes)
         execution = Execution(
             command,
-            self._traced(replace(world, reserved=self._reserved())),
+            self._traced(replace(world, reserved=self._reserved_names())),
             confirmation,
-            recorder=self._journal,
+            recorder=self._create_printer,
             about=self._about,
             run_id=os.environ.pop(RECORD_VARIABLE, ""),
         )
-        execution.describe = self._described
+        execution.describe = self._describe_work
         super().__init__(settings, execution, arguments)
         self.use(settings)
         self.journal.detail(f"run {self.execution.run.id}: hasteward {command}")
@@ -83,29 +84,34 @@ class Session(Inputs):
             )
 
     def use(self, settings: Settings) -> None:
-        """Go on with these settings: their secrets are hidden, and the names in them are not."""
+        """Switch to these settings. Their secrets are hidden in all output, and their names stay visible."""
         self.settings = settings
         self.execution.world = replace(self.execution.world, settings=settings)
-        vars(self).pop("namespace", None)
-        for one in settings.all():
-            for secret in one.secrets if one.setting.plugin else ():
-                self.console.hide(secret)
-            if one.setting.name in _NAMES:
-                self.console.secrets.show(str(one.shown))
+        with suppress(AttributeError):
+            del self.namespace  # cached from the previous settings
+        for value in settings.all():
+            if value.setting.plugin:
+                for secret in value.secrets:
+                    self.console.hide(secret)
+            if value.setting.name in _NAMES:
+                self.console.secrets.show(str(value.shown))
 
     def log_settings(self) -> None:
         """With ``--verbose``, print the values that were given, and where."""
-        for one in self.settings.all():
-            if one.origin is not Origin.DEFAULT:
-                self.journal.detail(f"{one.setting.name} = {one.shown}   (from {one.place})")
+        for value in self.settings.all():
+            if value.origin is not Origin.DEFAULT:
+                self.journal.detail(f"{value.setting.name} = {value.shown}   (from {value.place})")
 
-    def _reserved(self) -> set[str]:
-        """Names that plugins cannot use for their options."""
-        settings = (one.setting for one in self.settings.all())
-        return {*SHARED, *(one.name for one in settings if not (one.engine or one.plugin))}
+    def _reserved_names(self) -> set[str]:
+        """Return the names of core's settings, which plugins cannot use for their options."""
+        settings = [value.setting for value in self.settings.all()]
+        return set(SHARED) | {setting.name for setting in settings if not (setting.engine or setting.plugin)}
 
-    def _journal(self, execution: Execution) -> EventPrinter:
-        settings, clock, run = self.settings, execution.clock, execution.run.id
+    def _create_printer(self, execution: Execution) -> EventPrinter:
+        """Create the session's console, and the recorder that prints the run's events on it."""
+        settings = self.settings
+        clock = execution.clock
+        run = execution.run.id
         log = Log({"command": self.command, "run": run}, clock.now)
         self.console = Console(
             OutputMode.HUMAN if self.wide else OutputMode(settings.text("output")),
@@ -114,12 +120,16 @@ class Session(Inputs):
             log=log if settings.text("log_format") == "json" else None,
         )
         hide_environment(self.console)
-        tables = settings.file.tables.values()
-        self.console.secrets.show(*(name for kind in tables if isinstance(kind, dict) for name in kind))
-        dry_run = execution.dry_run
-        now, monotonic = clock.now, clock.monotonic
+        for tables in settings.file.tables.values():
+            if isinstance(tables, dict):
+                self.console.secrets.show(*tables.keys())
         self.journal = EventPrinter(
-            self.console, self.command, run, now=now, monotonic=monotonic, dry_run=dry_run
+            self.console,
+            self.command,
+            run,
+            now=clock.now,
+            monotonic=clock.monotonic,
+            dry_run=execution.dry_run,
         )
         self.journal.quiet = "quiet" in settings and settings.flag("quiet")
         return self.journal
@@ -130,16 +140,23 @@ class Session(Inputs):
         return Answer(data, human, data.status, to_stderr=to_stderr)
 
     def _ask(self) -> bool | None:
-        return self.console.ask('Type "yes" to continue: ') == "yes" if self.console.interactive else None
+        """Ask the user to confirm the plan. Returns None if there is no terminal to ask on."""
+        if not self.console.interactive:
+            return None
+        return self.console.ask('Type "yes" to continue: ') == "yes"
 
     def _about(self) -> tuple[str, str, str]:
-        engine, cluster = (
-            self.settings.text(name) if name in self.settings else "" for name in ("engine", "cluster")
-        )
-        given = self.settings.text("namespace") if "namespace" in self.settings else ""
-        return engine, self.namespace if cluster else given, cluster
+        """Return engine, namespace and cluster for observers. Only a cluster gets the default namespace."""
 
-    def _described(self, work: Assignment, answer: Envelope) -> Assignment:
+        def text(name: str) -> str:
+            return self.settings.text(name) if name in self.settings else ""
+
+        cluster = text("cluster")
+        namespace = self.namespace if cluster else text("namespace")
+        return text("engine"), namespace, cluster
+
+    def _describe_work(self, work: Assignment, answer: Envelope) -> Assignment:
+        """Add what notifications need to `work`: names, repository, selection and the last success."""
         from hasteward.cli.assignment import described, of_command
 
         return of_command(described(work, self.settings, self.console.complete), self.settings, answer)
@@ -150,4 +167,4 @@ class Session(Inputs):
             return world
         from hasteward.cli.trace import traced
 
-        return traced(world, lambda text: self.journal.detail(text), world.clock())  # noqa: PLW0108  made later
+        return traced(world, lambda text: self.journal.detail(text), world.clock())  # noqa: PLW0108  `journal` is set later

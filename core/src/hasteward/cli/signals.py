@@ -25,13 +25,14 @@ class Stopped(KeyboardInterrupt):
 
 
 def _stop(number: int, _frame: FrameType | None) -> None:
+    """Raise `Stopped`, and restore the default handlers so that a second signal kills the process."""
     for other in _HANDLED:
         signal.signal(other, signal.SIG_DFL)
     raise Stopped(number)
 
 
 def can_stop() -> bool:
-    """Whether SIGTERM would make the main thread clean up. Once it does so, another would kill it."""
+    """Return whether SIGTERM would start a clean shutdown. During a shutdown, it would kill the process."""
     return signal.getsignal(signal.SIGTERM) is _stop
 
 

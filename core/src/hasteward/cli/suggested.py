@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.flags import flags, shown_flags, suggested_flags
@@ -17,15 +18,27 @@ from hasteward.config import password
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.setting import Setting
 
+if TYPE_CHECKING:
+    from hasteward.cli.command import Command
+
 #: settings that lead to a cluster or repository, in addition to the engine's own options
-_PLACE = {"engine", "cluster", "namespace", "backups_path", "kubeconfig", "context", "via", "config"}
-_PLACE |= password.SOURCES
+_LOCATION_SETTINGS = {
+    "engine",
+    "cluster",
+    "namespace",
+    "backups_path",
+    "kubeconfig",
+    "context",
+    "via",
+    "config",
+}
+_LOCATION_SETTINGS |= password.SOURCES
 #: a kubectl command, up to where its own arguments end
 _KUBECTL = re.compile(r"""\bkubectl(?: +(?!-- |[|&<>#])(?:[^\s'"]|'[^']*'|"[^"]*")+)+""")
 
 
 def completed(settings: Settings, command: str, *, confirm: bool = False) -> str:
-    """Add the flags of this run that a command needs and does not have yet, except secrets.
+    """Add the flags of this run that a suggested command needs and does not have yet, except secrets.
 
     `confirm` is for a run without a terminal, where a forced command could not ask: it gets ``--yes``.
     """
@@ -33,39 +46,46 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
         return command
     words = shlex.split(command)
     if words[0] == "kubectl":
-        return _for_kubectl(settings, command)
+        return _complete_kubectl(settings, command)
     verb, _ = verb_of(words)
     if words[0] != "hasteward" or not verb:
         return command
-    named = {word.partition("=")[0] for word in words}
-    taken = installed()[verb].form_with(named)
-    place = (
-        set(_PLACE)
-        if taken.every_setting
-        else {one.name for one in (*taken.settings, *BASIC)}.intersection(_PLACE)
-    )
-    if "namespace" not in place:
-        place.discard("cluster")  # there it only stands for a repository, which is named already
-    if _names_another_repository(settings, words):
-        place -= password.SOURCES
-    place |= _share_settings(settings, taken.settings)
-    more: list[str] = []
-    for one in settings.all():
-        setting = one.setting
+    present = {word.partition("=")[0] for word in words}
+    suggested = installed()[verb].form_with(present)
+    inherited = _inherited_settings(settings, suggested, words)
+    added: list[str] = []
+    for given in settings.all():
+        setting = given.setting
+        if setting.secret or not given.origin.is_particular or {setting.flag, setting.short} & present:
+            continue
         if setting.engine:
-            wanted = taken.about_cluster and (not setting.verbs or verb in setting.verbs)
+            is_needed = suggested.about_cluster and (not setting.verbs or verb in setting.verbs)
         else:
-            wanted = setting.name in place
-        if wanted and one.origin.is_particular and not setting.secret:
-            more += [] if {setting.flag, setting.short} & named else suggested_flags(one, settings)
-    if confirm and taken.confirm_forced and "--force" in named and named.isdisjoint({"--yes", "--dry-run"}):
-        more.append("--yes")
-    return f"{command} {shlex.join(more)}" if more else command
+            is_needed = setting.name in inherited
+        if is_needed:
+            added += suggested_flags(given, settings)
+    would_ask = "--force" in present and present.isdisjoint({"--yes", "--dry-run"})
+    if confirm and suggested.confirm_forced and would_ask:
+        added.append("--yes")
+    return f"{command} {shlex.join(added)}" if added else command
+
+
+def _inherited_settings(settings: Settings, suggested: Command, words: Sequence[str]) -> set[str]:
+    """Return the names of the settings that lead a suggested command to this run's cluster and repository."""
+    names = set(_LOCATION_SETTINGS)
+    if not suggested.every_setting:
+        names &= {setting.name for setting in (*suggested.settings, *BASIC)}
+    if "namespace" not in names:
+        names.discard("cluster")  # for such a command it only selects a repository, which is named already
+    if _names_another_repository(settings, words):
+        names -= password.SOURCES
+    return names | _share_settings(settings, suggested.settings)
 
 
 def pasteable(settings: Settings, hint: str) -> list[str]:
-    """The lines of a hint or a remedy of a JSON answer, as people read it: each command stands alone, with
-    the flags that lead to the same cluster as these settings.
+    """Split a hint or a remedy of a JSON answer into lines for people.
+
+    Each command gets a line of its own, with the flags that lead to the same cluster as `settings`.
     """
     return [completed(settings, line) if mark == "next" else line for mark, line in hint_lines(hint)]
 
@@ -84,28 +104,40 @@ def _share_settings(settings: Settings, accepted: Sequence[Setting]) -> set[str]
 
 
 def _names_another_repository(settings: Settings, words: Sequence[str]) -> bool:
+    """Return whether the command `words` has another ``--backups-path`` than this run."""
     own = settings.text("backups_path") if "backups_path" in settings else ""
-    return bool(own) and any(flag == "--backups-path" and at != own for flag, at in itertools.pairwise(words))
+    return bool(own) and any(
+        flag == "--backups-path" and value != own for flag, value in itertools.pairwise(words)
+    )
 
 
-def _for_kubectl(settings: Settings, command: str) -> str:
-    """Without them, kubectl would act on another Kubernetes. Of our variables it reads only KUBECONFIG."""
-    more = [
-        word
-        for one in settings.all()
-        if one.setting.name in {"kubeconfig", "context"} and one.value and one.setting.flag not in command
-        if one.setting.name == "context" or one.value != os.environ.get("KUBECONFIG")
-        for word in flags(one)
-    ]
-    return _KUBECTL.sub(lambda found: f"{found[0]} {shlex.join(more)}", command) if more else command
+def _complete_kubectl(settings: Settings, command: str) -> str:
+    """Add this run's ``--kubeconfig`` and ``--context`` to each kubectl call in `command`.
+
+    Without them, kubectl would act on another Kubernetes cluster.
+    """
+    added: list[str] = []
+    for given in settings.all():
+        name = given.setting.name
+        if name not in {"kubeconfig", "context"} or not given.value or given.setting.flag in command:
+            continue
+        if name == "kubeconfig" and given.value == os.environ.get("KUBECONFIG"):
+            continue  # the only one of our variables that kubectl reads itself
+        added += flags(given)
+    if not added:
+        return command
+    return _KUBECTL.sub(lambda call: f"{call[0]} {shlex.join(added)}", command)
 
 
 def repeated(command: Sequence[str], settings: Settings, *more: str) -> str:
-    """The command line of this run plus the flags `more`; "" if it contained a secret. `command` is the
-    command with its arguments.
+    """Return the command line of this run plus the flags `more`; "" if it contained a secret.
+
+    `command` is the name of the command with its positional arguments.
     """
-    given = [one for one in settings.all() if one.origin is Origin.FLAG]
-    if any(one.setting.secret for one in given):
+    given = [value for value in settings.all() if value.origin is Origin.FLAG]
+    if any(value.setting.secret for value in given):
         return ""
-    words = [word for one in given for word in shown_flags(one)]
-    return shlex.join(["hasteward", *command, *words, *more])
+    words = ["hasteward", *command]
+    for value in given:
+        words += shown_flags(value)
+    return shlex.join([*words, *more])

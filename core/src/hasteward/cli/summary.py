@@ -17,17 +17,22 @@ AGAIN = 75
 _BUSY = frozenset({"lease.held", "lease.lost", "lock.held"})
 
 
-def summarized(made: Envelope, console: Console) -> int:
-    """Write the summary if the variable is set. Returns the exit status for the process."""
+def summarized(answer: Envelope, console: Console) -> int:
+    """Write the termination message if this is a Kubernetes Job, and return the process's exit status.
+
+    In a Job, a failure that a retry may fix exits with status 75.
+    """
     name = os.environ.get(VARIABLE)
     if not name:
-        return made.exit_code
+        return answer.exit_code
     from hasteward.app.summary import summary_of, text_of
 
     try:
         with open(name, "w", encoding="utf-8") as file:  # noqa: PTH123 (a mounted file, so written in place)
-            file.write(text_of(summary_of(made, console.clean)))
+            file.write(text_of(summary_of(answer, console.clean)))
     except OSError as error:
         console.warning(f"no summary could be written to {name}: {error.strerror}")
-    again = made.data is None and any(one.retryable or one.code in _BUSY for one in made.errors)
-    return AGAIN if again else made.exit_code
+    should_retry = answer.data is None and any(
+        failure.retryable or failure.code in _BUSY for failure in answer.errors
+    )
+    return AGAIN if should_retry else answer.exit_code

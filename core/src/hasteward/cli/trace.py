@@ -20,7 +20,7 @@ _LONGEST = 80
 
 
 def word(argument: object) -> str:
-    """The name to log for an argument, "" if there is none."""
+    """Return the name to log for an argument; "" for anything else, which may hold a secret."""
     match argument:
         case Resource():
             return argument.title
@@ -33,7 +33,7 @@ def word(argument: object) -> str:
 
 
 def traced(world: World, say: Callable[[str], None], clock: Clock) -> World:
-    """The world with these calls logged."""
+    """Return a copy of `world` that logs every call to Kubernetes and restic through `say`."""
 
     def kubernetes(access: Access) -> Kubernetes:
         return cast("Kubernetes", Traced("kubernetes", world.kubernetes(access), say, clock))
@@ -55,15 +55,17 @@ class Traced:
 
     def __getattr__(self, name: str) -> Any:
         member = getattr(self._inner, name)
-        return self._told(name, member) if callable(member) else member
+        return self._logged(name, member) if callable(member) else member
 
-    def _told(self, name: str, member: Callable[..., Any]) -> Callable[..., Any]:
+    def _logged(self, name: str, method: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap a method, so that each call is logged with its duration and any error code."""
+
         def call(*arguments: Any, **named: Any) -> Any:
             words = [self._name, name, *map(word, arguments)]
-            about = " ".join(one for one in words if one)
+            about = " ".join(part for part in words if part)
             began = self._clock.monotonic()
             try:
-                answer = member(*arguments, **named)
+                answer = method(*arguments, **named)
             except HastewardError as error:
                 self._say(f"{about}: {error.code} after {self._clock.monotonic() - began:.3f} s")
                 raise

@@ -1,4 +1,4 @@
-"""The command line as it was typed, and with other flags: those that are known, or that a hint suggests."""
+"""The command line as it was typed, and its variants with inferred or suggested flags."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Flags = dict[str, Any]
 
 @dataclass
 class TypedCommand:
-    """`assumed` are the flags that were not typed, because their values are known."""
+    """A command line whose settings are being completed. `assumed` are the flags that were inferred."""
 
     asked: Invocation
     session: Session
@@ -39,47 +39,54 @@ class TypedCommand:
 
     @property
     def needs_cluster(self) -> bool:
-        """Whether the command cannot do without one."""
+        """Whether the command requires a cluster."""
         return self.asked.verb.about_cluster and self.asked.verb.needs_cluster
 
     @property
     def ids(self) -> list[str]:
-        """The ids of snapshots in it."""
+        """The snapshot ids on the command line, without ``latest`` and ``latest-verified``."""
         settings = self.session.settings
         given = [settings.text("snapshot")] if "snapshot" in settings else self.session.words("snapshot")
         return [word for word in given if word and not word.startswith("latest")]
 
     def omits(self, name: str) -> bool:
-        """Whether a setting is given nowhere. An empty flag is usually a shell variable that was not set."""
+        """Return whether the command has this setting, and it is given nowhere.
+
+        An empty flag counts as given: it is usually an unset shell variable, so no value must be guessed.
+        """
         settings = self.session.settings
         return name in settings and settings.resolved(name).origin is Origin.DEFAULT
 
     def settings(self, flags: Flags) -> Settings:
-        """The settings with these flags too, without what their names stand for."""
-        asked, given = self.asked, {**self.asked.given, **self.assumed, **flags}
+        """Resolve the settings with the typed flags, the assumed flags and `flags`, but without tables."""
+        asked = self.asked
+        given = {**asked.given, **self.assumed, **flags}
         return resolve_job(asked.settings, {}, self.environ, self.session.settings.file, asked.engines, given)
 
     def assume(self, flags: Flags) -> None:
-        """Go on as if these were typed."""
+        """Update the session's settings as if the user had typed `flags`."""
         self.assumed |= flags
         self.session.assumed.update(flags)
         self.session.use(self.settings({}))
 
     @property
     def in_full(self) -> Invocation:
-        """With the assumed flags."""
+        """The invocation with the assumed flags added."""
         return replace(self.asked, given={**self.asked.given, **self.assumed})
 
     def suggest(self, flags: Flags) -> str:
-        """The command with these flags, for the hint that ends the run. What was confirmed for the typed
-        command is not confirmed for this one.
+        """Return the command line with `flags` changed, for the hint that ends the run.
+
+        Secrets are removed, and so are confirmations, which applied only to the typed command. From now on
+        the console adds no flags to suggested commands.
         """
         current = self.session.settings
         secrets = (value.setting.name for value in current.all() if value.setting.secret)
-        flags = dict.fromkeys(("yes", "confirm", "force", "original_is_gone", *secrets)) | flags
-        if "backups_path" in current and (table := current.resolved("backups_path").table):
+        removed = dict.fromkeys(("yes", "confirm", "force", "original_is_gone", *secrets))
+        flags = removed | flags
+        table = current.resolved("backups_path").table if "backups_path" in current else ""
+        if table:
             flags.setdefault("backups_path", table)
-        words = [word for argument in self.asked.arguments.values() for word in argument]
-        # it is complete, and the flags of this run's cluster would lead it back there
+        # the suggestion is complete, and the flags of this run's cluster would lead it back there
         self.session.console.complete = lambda command: command
-        return repeated([*self.asked.command.split(), *words], self.settings(flags))
+        return repeated(self.asked.command_words(), self.settings(flags))

@@ -19,13 +19,14 @@ def watched(session: Session, work: Work) -> Answer:
 
     Of text output, only new lines are printed. JSON and YAML are printed whole if anything has changed.
     """
-    run, request = session.execution, work.request
-    printed = _Printed(session, work)
+    run = session.execution
+    request = work.request
+    printer = _ChangePrinter(session, work)
     data = run.perform(request)
-    outage: set[tuple[str, str]] = set()
+    outage_warnings: set[tuple[str, str]] = set()
     while True:
         try:
-            printed.update(data)
+            printer.update(data)
         except BrokenPipeError:
             # the reader has closed the pipe; printing the answer fails too, and ends the run
             return Answer(data, work.text)
@@ -37,30 +38,33 @@ def watched(session: Session, work: Work) -> Answer:
             if not error.retryable:
                 raise
             run.warn(error.code, error.message)
-            outage.add((error.code, error.message))
+            outage_warnings.add((error.code, error.message))
         else:
-            while outage:
-                run.may_warn_again(*outage.pop())
+            while outage_warnings:
+                run.may_warn_again(*outage_warnings.pop())
 
 
-class _Printed:
-    """Remembers what was printed."""
+class _ChangePrinter:
+    """Prints the changes between successive results."""
 
     def __init__(self, session: Session, work: Work) -> None:
-        self._session, self._text, self._timeless = session, work.text, work.timeless
+        self._session = session
+        self._text = work.text
+        self._timeless = work.timeless
         self._before: frozenset[str] = frozenset()
 
     def update(self, data: Any) -> None:
-        """Print what is new."""
-        console, still = self._session.console, self._timeless(data)
+        """Print what differs from the previous result, ignoring the fields that change with time alone."""
+        console = self._session.console
+        comparable = self._timeless(data)
         if console.mode.has_envelope:
-            document = frozenset({dumps(still)})
+            document = frozenset({dumps(comparable)})
             if document != self._before:
                 print_envelope(console, self._session.execution.interim(data))
             self._before = document
             return
         # ignore spaces, because the width of the columns may have changed
-        keys = [" ".join(line.split()) for line in self._text(still, Paint())]
+        keys = [" ".join(line.split()) for line in self._text(comparable, Paint())]
         lines = zip(keys, self._text(data, console.paint), strict=True)
         if new := [line for key, line in lines if key not in self._before]:
             console.answer(new)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
+from itertools import chain
 from typing import TextIO
 
 from hasteward.adapters.secrets import Secrets
@@ -24,8 +25,8 @@ from hasteward.cli.render.written import written
 _SGR = r"\x1b\[[0-9;]*m"
 #: control characters, with which a name or a server's message could manipulate the terminal
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
-_NOT_OURS = re.compile(f"({_SGR})|{_CONTROL}")
-_ANY = re.compile(f"{_SGR}|{_CONTROL}")
+_CAPTURED_COLOUR_OR_CONTROL = re.compile(f"({_SGR})|{_CONTROL}")
+_COLOUR_OR_CONTROL = re.compile(f"{_SGR}|{_CONTROL}")
 
 
 #: lines of an answer that contain a command
@@ -43,11 +44,11 @@ class OutputMode(StrEnum):
 
     @property
     def has_envelope(self) -> bool:
-        """Whether standard output also contains errors."""
+        """Whether the answer is wrapped in the envelope, so that standard output also contains errors."""
         return self in {OutputMode.JSON, OutputMode.YAML, OutputMode.JSONL}
 
 
-def _colour(stream: TextIO, environ: Mapping[str, str], *, wanted: bool) -> bool:
+def _uses_colour(stream: TextIO, environ: Mapping[str, str], *, wanted: bool) -> bool:
     return wanted and environ.get("TERM") != "dumb" and stream.isatty()
 
 
@@ -74,9 +75,10 @@ class Console:
         self.complete: Callable[[str], str] = lambda command: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
-        self._out, self._err = sys.stdout, sys.stderr
-        self.paint = Paint(_colour(self._out, os.environ, wanted=color))
-        self.paint_notes = Paint(_colour(self._err, os.environ, wanted=color and log is None))
+        self._out = sys.stdout
+        self._err = sys.stderr
+        self.paint = Paint(_uses_colour(self._out, os.environ, wanted=color))
+        self.paint_notes = Paint(_uses_colour(self._err, os.environ, wanted=color and log is None))
 
     @property
     def interactive(self) -> bool:
@@ -108,43 +110,47 @@ class Console:
         self.secrets.hide(secret)
 
     def clean(self, text: str) -> str:
-        """The text without secrets and control characters, for a file."""
+        """Return the text without secrets and control characters, for a file."""
         return self._clean(text, Paint())
 
     def _clean(self, text: str, paint: Paint) -> str:
+        """Hide secrets, and replace control characters with ``?``. Colour codes stay if `paint` is on."""
         text = self.secrets(text)
-        return _NOT_OURS.sub(lambda found: found[1] or "?", text) if paint.on else _ANY.sub("?", text)
+        if paint.on:
+            return _CAPTURED_COLOUR_OR_CONTROL.sub(lambda match: match[1] or "?", text)
+        return _COLOUR_OR_CONTROL.sub("?", text)
 
     def answer(self, lines: Iterable[str]) -> None:
         """Print the answer."""
         if self.mode is OutputMode.HUMAN:
-            lines = self._fitted(map(self._for_people, lines), self._out)
+            lines = self._wrap_for_terminal(map(self._for_people, lines), self._out)
         text = "".join(self._clean(line, self.paint) + "\n" for line in lines)
         with self._lock, written(self._out):
             self._out.write(text)
             self._out.flush()
 
     def _for_people(self, line: str) -> str:
+        """Make the times in a line readable and complete its suggested command, unless it is `Verbatim`."""
         return line if isinstance(line, Verbatim) else pasted(readable(line), self.complete)
 
-    def _fitted(self, lines: Iterable[str], stream: TextIO) -> Iterable[str]:
+    def _wrap_for_terminal(self, lines: Iterable[str], stream: TextIO) -> Iterable[str]:
         """On a terminal, wrap long lines between words."""
         if not stream.isatty():
             return lines
         columns = shutil.get_terminal_size().columns
-        return (part for line in lines for part in wrapped(line, columns))
+        return chain.from_iterable(wrapped(line, columns) for line in lines)
 
     def note(self, lines: str | Iterable[str]) -> None:
         """Print a message on standard error."""
         lines = [lines] if isinstance(lines, str) else lines
         if self.structured:
             for line in lines:
-                self._entry("info", message=line)
+                self._log_entry("info", message=line)
             return
         if self.clock:
             now = f"{self.clock():%Y-%m-%d %H:%M:%S} UTC"
             lines = (f"{now} {line}" for line in lines)
-        fitted = self._fitted((readable(line) for line in lines), self._err)
+        fitted = self._wrap_for_terminal((readable(line) for line in lines), self._err)
         text = "".join(self._clean(line, self.paint_notes) + "\n" for line in fitted)
         # if standard error is closed, there is nowhere to report it
         with self._lock, contextlib.suppress(OSError):
@@ -153,17 +159,17 @@ class Console:
 
     def debug(self, text: str) -> None:
         """Write a debug entry to the structured log."""
-        self._entry("debug", message=text)
+        self._log_entry("debug", message=text)
 
     def log(self, level: str, line: object) -> None:
         """Write an event to the structured log."""
-        self._write(dumps(line, lead={"level": level}))
+        self._write_log(dumps(line, lead={"level": level}))
 
-    def _entry(self, level: str, **more: str) -> None:
+    def _log_entry(self, level: str, **more: str) -> None:
         assert self._log is not None  # noqa: S101 (only called with a structured log)
-        self._write(dumps({"level": level, "ts": self._log.now(), **self._log.head, **more}))
+        self._write_log(dumps({"level": level, "ts": self._log.now(), **self._log.head, **more}))
 
-    def _write(self, entry: str) -> None:
+    def _write_log(self, entry: str) -> None:
         with self._lock, contextlib.suppress(OSError):
             self._err.write(self.clean(entry) + "\n")
             self._err.flush()
@@ -175,13 +181,14 @@ class Console:
     def error(self, message: str, hint: str = "") -> None:
         """Print the error on one line, and the hints below it."""
         if self.structured:
-            self._entry("error", message=message, **({"next": hint} if hint else {}))
+            hint_field = {"next": hint} if hint else {}
+            self._log_entry("error", message=message, **hint_field)
             return
         first = f"{self.paint_notes.bad('error:')} {one_line(message)}"
         self.note([first, *(f"  {line}" for line in self.advice(hint))])
 
     def advice(self, hint: str) -> list[str]:
-        """The lines of a hint, with commands that can be pasted."""
+        """Format a hint as labelled lines, with commands that can be pasted."""
         lines = hint_lines(hint) if hint else []
         return [f"{mark}: {self.complete(text) if mark == 'next' else text}" for mark, text in lines]
 
@@ -193,11 +200,14 @@ class Console:
 
 
 def pasted(line: str, complete: Callable[[str], str]) -> str:
-    """The line, with the command in it completed so that it can be pasted."""
-    found = _TO_PASTE.fullmatch(line)
-    return found[1] + complete(found[2]) if found else line
+    """Apply `complete` to the command in a line such as ``next: hasteward ...``; leave other lines alone."""
+    match = _TO_PASTE.fullmatch(line)
+    if match is None:
+        return line
+    label, command = match.groups()
+    return label + complete(command)
 
 
 def one_line(text: str) -> str:
-    """The text with line breaks replaced by spaces."""
+    """Replace line breaks with spaces."""
     return text.replace("\n", " ")

@@ -11,16 +11,16 @@ from hasteward.app.results import Envelope
 from hasteward.cli.render.console import Console, OutputMode
 
 
-def print_envelope(console: Console, made: Envelope) -> None:
+def print_envelope(console: Console, envelope: Envelope) -> None:
     """Print one document, or with JSON lines, one line of type ``result``."""
     if console.mode is OutputMode.JSONL:
-        console.answer([dumps(made, lead={"type": "result"})])
+        console.answer([dumps(envelope, lead={"type": "result"})])
     elif console.mode is OutputMode.YAML:
         # hide secrets in the JSON first: YAML may quote or escape them so that they no longer match
-        document = json.loads(console.clean(dumps(made)))
+        document = json.loads(console.clean(dumps(envelope)))
         console.answer(_yaml(document))
     else:
-        console.answer([dumps(made, indent=2)])
+        console.answer([dumps(envelope, indent=2)])
 
 
 def _yaml(document: Any) -> Iterable[str]:

@@ -1,4 +1,4 @@
-"""The ways out of a gap, as text."""
+"""Format the advice on how to close or accept a gap in a backup."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from hasteward.cli.render.units import moment
 from hasteward.domain.gaps import SHRUNK, BackupGap
 
 
-def _part(gap: BackupGap) -> str:
-    """The flag that restores only what has shrunk: the other databases and paths have newer data."""
+def _scope_flags(gap: BackupGap) -> str:
+    """Return the flags that restore only what has shrunk: the other databases and paths have newer data."""
     if not gap.subject:
         return "".join(f" --path {shlex.quote(path)}" for path in gap.last_without_paths)
     flag = "--path" if gap.subject.startswith("/") else "--database"
@@ -19,13 +19,14 @@ def _part(gap: BackupGap) -> str:
 
 
 def ways_out(gap: BackupGap, flags: str) -> Iterator[str]:
-    """The lines below an open gap. `flags` name the cluster."""
+    """Yield the advice below an open gap: restore, back up again or accept. `flags` name the cluster."""
     yield from indented_hint(gap.hint)
     if gap.last_without_time:
         good = gap.last_without[:8]
         yield f"  the last backup without it is {good} of {moment(gap.last_without_time)}; a prune keeps it"
     if gap.last_without and gap.code == SHRUNK:
-        yield f"  next: hasteward restore {flags} --snapshot {gap.last_without[:8]}{_part(gap)} --dry-run"
+        scope = _scope_flags(gap)
+        yield f"  next: hasteward restore {flags} --snapshot {gap.last_without[:8]}{scope} --dry-run"
     closing = "when the cause is gone, the next backup with the same selection closes it"
     yield from indented_hint(f"{closing}: hasteward backup {flags}")
     yield from indented_hint(f"if this is meant to be: hasteward accept {flags} --gap {shlex.quote(gap.id)}")

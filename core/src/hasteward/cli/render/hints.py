@@ -28,19 +28,19 @@ _PROGRAMS = {
     "loginctl": r"enable-linger$",
 }
 #: placeholders that have to be filled in first
-_OPEN = re.compile(
+_PLACEHOLDER = re.compile(
     r"(?:^|[\s/=])(?:N|ID|RUN|NAME|NAMESPACE:NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)"
 )
 #: a comma that ends a word, outside of quotes, belongs to a sentence
 _PROSE = re.compile(r"\w, ")
 _QUOTED = re.compile(r"""(['"]).*?\1""")
 _REMARK = re.compile(r" {3}(?:\((.*)\)|# (.*))$")
-_PARTS = re.compile(r"; |(?<=[a-z0-9)]), then:? ")
-_LED = re.compile(r"(.*[^:]): (.+)")
+_CLAUSE_SEPARATOR = re.compile(r"; |(?<=[a-z0-9)]), then:? ")
+_INTRODUCED_COMMAND = re.compile(r"(?P<introduction>.*[^:]): (?P<command>.+)")
 
 
 def is_command(text: str) -> bool:
-    """Whether the text is a complete command that can be pasted into a shell."""
+    """Return whether the text is a complete command of a known program, which can be pasted into a shell."""
     reader = shlex.shlex(text, posix=True, punctuation_chars=";()")
     reader.whitespace_split = True
     reader.commenters = ""
@@ -50,26 +50,37 @@ def is_command(text: str) -> bool:
         return False
     if any(word and set(word) <= set(";()") for word in words):
         return False  # two commands, or a remark
-    unfit = _OPEN.search(text) or _PROSE.search(_QUOTED.sub("", text))
-    if len(words) < 2 or unfit:  # noqa: PLR2004 (a program and an argument)
+    is_template_or_prose = _PLACEHOLDER.search(text) or _PROSE.search(_QUOTED.sub("", text))
+    if len(words) < 2 or is_template_or_prose:  # noqa: PLR2004 (a program and an argument)
         return False
     if words[0] != "hasteward":
         program = "restic" if words[0].endswith("/restic") else words[0]
         return program in _PROGRAMS and bool(re.match(_PROGRAMS[program], words[1]))
+    return _is_hasteward_command(words)
+
+
+def _is_hasteward_command(words: list[str]) -> bool:
+    """Return whether words that begin with ``hasteward`` are a complete command, and not a sentence."""
     verb, rest = verb_of(words)
-    if verb and installed()[verb].arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
-        rest = rest[1:]  # the positional argument
-    if not verb or not rest:
-        return bool(verb) or rest == ["--help"]
+    if not verb:
+        return rest == ["--help"]
+    if installed()[verb].arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
+        rest = rest[1:]  # skip the positional argument
+    if not rest:
+        return True
     return rest[0].startswith("-") and not _lacks_value(verb, rest[-1])
 
 
 def _lacks_value(verb: str, last: str) -> bool:
-    return any(one.flag == last and one.metavar and not one.choices for one in installed()[verb].settings)
+    """Return whether the `last` word of a command is a flag that still needs its value."""
+    return any(
+        setting.flag == last and setting.metavar and not setting.choices
+        for setting in installed()[verb].settings
+    )
 
 
 def verb_of(words: list[str]) -> tuple[str, list[str]]:
-    """The verb of a hasteward command, "" if there is none, and the words after it."""
+    """Split ``hasteward VERB ...`` into the verb ("" if it is unknown) and the words after it."""
     if words[1].startswith("-"):
         return "", words[1:]
     catalog = installed()
@@ -77,32 +88,46 @@ def verb_of(words: list[str]) -> tuple[str, list[str]]:
     with contextlib.suppress(InvalidInput):
         if verb and catalog.find(verb):
             return verb, words[1 + len(verb.split()) :]
-    return "", words[2:] if catalog.is_group(words[1]) else words[1:]
+    rest = words[2:] if catalog.is_group(words[1]) else words[1:]
+    return "", rest
 
 
 def hint_lines(text: str) -> list[tuple[str, str]]:
-    """The lines of a hint, each with its label: ``next`` for a command, ``hint`` for everything else."""
-    return [line for part in text.split("\n") for line in _lines(part)]
+    """Split a hint into pairs of label and text: ``next`` for a command, ``hint`` for everything else."""
+    lines = []
+    for line in text.split("\n"):
+        lines += _split_line(line)
+    return lines
 
 
 def indented_hint(hint: str) -> list[str]:
-    """The same as text, to stand below a finding."""
+    """Format a hint as labelled, indented lines, to stand below a finding."""
     return [f"  {mark}: {text}" for mark, text in hint_lines(hint) if text]
 
 
-def _lines(text: str) -> list[tuple[str, str]]:
+def _split_line(text: str) -> list[tuple[str, str]]:
+    """Split one line of a hint into labelled explanations and commands.
+
+    ``fix it, then: hasteward doctor   (checks all)`` gives a ``hint``, a ``next`` and another ``hint``.
+    Consecutive explanations stay on one line.
+    """
     remark = _REMARK.search(text)
     text = _REMARK.sub("", text)
+    clauses = [text] if is_command(text) else _CLAUSE_SEPARATOR.split(text)
     lines: list[tuple[str, str]] = []
-    for part in [text] if is_command(text) else _PARTS.split(text):
-        led = _LED.fullmatch(part)
-        if is_command(part):
-            lines.append(("next", part))
-        elif led and is_command(led[2]):
-            lines += [] if led[1] == "then" else [("hint", led[1])]
-            lines.append(("next", led[2]))
+    for clause in clauses:
+        introduced = _INTRODUCED_COMMAND.fullmatch(clause)
+        if is_command(clause):
+            lines.append(("next", clause))
+        elif introduced and is_command(introduced["command"]):
+            if introduced["introduction"] != "then":
+                lines.append(("hint", introduced["introduction"]))
+            lines.append(("next", introduced["command"]))
         elif lines and lines[-1][0] == "hint":
-            lines[-1] = ("hint", f"{lines[-1][1]}; {part}")
+            _label, previous = lines.pop()
+            lines.append(("hint", f"{previous}; {clause}"))
         else:
-            lines.append(("hint", part))
-    return [*lines, ("hint", remark[1] or remark[2])] if remark else lines
+            lines.append(("hint", clause))
+    if remark:
+        lines.append(("hint", remark[1] or remark[2]))
+    return lines

@@ -18,7 +18,7 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
 #: warnings about hooks, messages and our own state, and about a repository in danger: no result has them
-_UNTOLD = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
+_SHOWN_WHEN_QUIET = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
 
 
 class EventPrinter(Recorder):
@@ -39,18 +39,18 @@ class EventPrinter(Recorder):
         self._monotonic = monotonic
         self._begun = monotonic()
         self._dry_run = dry_run
-        self._shown: tuple[str, float] = ("", 0.0)
+        self._last_progress: tuple[str, float] = ("", 0.0)
         live = console.live
         self._meter: Meter = LiveMeter(console, monotonic) if live else LineMeter(console.note, monotonic)
         #: the text with which each phase has started last; phases can be nested
         self._started: dict[str, str] = {}
         self._previous: Event | None = None
-        #: print only the warnings in `_UNTOLD`
+        #: print only the warnings in `_SHOWN_WHEN_QUIET`
         self.quiet = False
 
     def show(self, event: Event, line: Line) -> None:
         """Print an event in the requested format."""
-        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_UNTOLD)):
+        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_SHOWN_WHEN_QUIET)):
             return
         if self._console.mode is OutputMode.JSONL:
             if self._is_due(event, _JSONL_SECONDS):
@@ -59,18 +59,18 @@ class EventPrinter(Recorder):
             if self._is_due(event, _LOG_SECONDS):
                 self._console.log("warning" if isinstance(event, Warned) else "info", line)
         else:
-            self._text(event)
+            self._print_text(event)
 
     def hide(self, secret: str) -> None:
         """Hide a secret in all output."""
         self._console.hide(secret)
 
     def clean(self, text: str) -> str:
-        """The text without secrets, for a file."""
+        """Return the text without secrets, for a file."""
         return self._console.clean(text)
 
     def advice(self, hint: str) -> list[str]:
-        """The lines of a hint, with commands that can be pasted."""
+        """Format a hint as labelled lines, with commands that can be pasted."""
         return self._console.advice(hint)
 
     def close(self) -> None:
@@ -78,12 +78,14 @@ class EventPrinter(Recorder):
         with self._lock, contextlib.suppress(OSError, ValueError):
             self._meter.close()
 
-    def _text(self, event: Event) -> None:
+    def _print_text(self, event: Event) -> None:
+        """Print an event for people, on standard error."""
         if isinstance(event, Progress):
             self._meter.update(event)
             return
         self._meter.close()
-        previous, self._previous = self._previous, event
+        previous = self._previous
+        self._previous = event
         match event:
             case StepDone() if event.text == self._started.get(event.phase):
                 # the same text was printed when the phase started, perhaps in the line above
@@ -105,7 +107,7 @@ class EventPrinter(Recorder):
                 pass
 
     def keep_last(self, lines: int = 1000) -> None:
-        """Also print a timestamp before each message, because the output of a long run is read as a log."""
+        """Keep only the last events, and print timestamps: the output of a long run is read as a log."""
         super().keep_last(lines)
         self._console.clock = self._now
 
@@ -117,16 +119,21 @@ class EventPrinter(Recorder):
             self._console.note(f"{self._elapsed()}{text}")
 
     def _elapsed(self) -> str:
+        """Return the seconds since the start as a prefix for a line; "" without ``--verbose``."""
         return f"[{self._monotonic() - self._begun:8.3f}] " if self._console.verbose else ""
 
     def _is_due(self, event: Event, every: float) -> bool:
-        """Whether to print the event. Progress is printed every few seconds and at the end, others always."""
+        """Return whether to print the event now, and if so, remember the time.
+
+        Progress is printed at the start and end of a phase, and in between at most once in `every` seconds.
+        Other events are always printed.
+        """
         if not isinstance(event, Progress):
             return True
-        phase, shown = self._shown
+        phase, shown_at = self._last_progress
         now = self._monotonic()
-        last = event.done == event.about if event.share is None else event.share == 1
-        if event.phase == phase and now - shown < every and not last:
+        is_complete = event.done == event.about if event.share is None else event.share == 1
+        if event.phase == phase and now - shown_at < every and not is_complete:
             return False
-        self._shown = (event.phase, now)
+        self._last_progress = (event.phase, now)
         return True

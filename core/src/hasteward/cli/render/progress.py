@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 _EVERY_SECONDS = 10.0
 #: before so much time and work, a phase has mostly waited for its start, and its speed predicts nothing
-_BASIS_SECONDS, _BASIS_SHARE = 5.0, 0.05
+_BASIS_SECONDS = 5.0
+_BASIS_SHARE = 0.05
 
 
 class Meter(Protocol):
@@ -31,21 +32,22 @@ class Meter(Protocol):
 
 
 def so_far(event: Progress, taken: float) -> str:
-    """``1.2 GiB of about 3.0 GiB, 40 %, 12.1 MiB/s, 2 min 33 s left``, after `taken` seconds.
+    """Format progress after `taken` seconds: ``1.2 GiB of about 3.0 GiB, 40 %, 12.1 MiB/s, 2 min left``.
 
     If the estimate was exceeded, it is left out, together with the remaining time.
     """
     if event.share:
-        return f"{size(event.done)}, {int(event.share * 100)} % of the work{_left(event.share, taken)}"
+        return f"{size(event.done)}, {int(event.share * 100)} % of the work{_time_left(event.share, taken)}"
     rate = event.done / taken if taken >= 1 else 0.0  # the clock starts after the first bytes
     speed = f"{size(int(rate))}/s" if rate else "?/s"
     if event.about is None or not 0 < event.done <= event.about:
         return f"{size(event.done)}, {speed}, {seconds(taken)}"
     whole = f"{size(event.done)} of about {size(event.about)}, {event.done * 100 // event.about} %"
-    return f"{whole}, {speed}{_left(event.done / event.about, taken)}"
+    return f"{whole}, {speed}{_time_left(event.done / event.about, taken)}"
 
 
-def _left(share: float, taken: float) -> str:
+def _time_left(share: float, taken: float) -> str:
+    """Estimate the remaining time from the finished `share`, as a suffix; "" if it is too early to tell."""
     if share < _BASIS_SHARE or taken < _BASIS_SECONDS:
         return ""
     return f", {seconds(taken * (1 - share) / share)} left"
@@ -93,7 +95,7 @@ class LiveMeter:
         if event.phase != self._phase:
             self.close()
             self._start(event.phase)
-            if not event.share:  # as in `LineMeter`
+            if not event.share:  # a share counts from 0, whatever was printed since
                 self._begun = self._monotonic()
         if self._bar is not None and self._task is not None:
             text = so_far(event, self._monotonic() - self._begun)
@@ -122,4 +124,6 @@ class LiveMeter:
         """Remove the line."""
         if self._bar is not None:
             self._bar.stop()
-        self._bar, self._task, self._phase = None, None, ""
+        self._bar = None
+        self._task = None
+        self._phase = ""

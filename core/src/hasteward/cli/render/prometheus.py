@@ -24,7 +24,7 @@ class _OfCluster(Protocol):
 
 
 def gauge(name: str, meaning: str, samples: Samples) -> Iterator[str]:
-    """The lines of the Prometheus gauge ``hasteward_NAME``; `samples` are pairs of labels and a value."""
+    """Yield the lines of the Prometheus gauge ``hasteward_NAME``. Each sample is its labels and a value."""
     yield f"# HELP hasteward_{name} {meaning}"
     yield f"# TYPE hasteward_{name} gauge"
     for labels, value in samples:
@@ -32,11 +32,11 @@ def gauge(name: str, meaning: str, samples: Samples) -> Iterator[str]:
         yield f"hasteward_{name}{{{shown}}} {value:.17g}"
 
 
-def cluster_labels(one: _OfCluster, location: str) -> dict[str, str]:
-    """The labels of a cluster in a repository."""
+def cluster_labels(item: _OfCluster, location: str) -> dict[str, str]:
+    """Return the Prometheus labels of a cluster in a repository."""
     return {
-        "engine": one.engine,
-        "cluster": one.cluster,
-        "namespace": one.namespace,
+        "engine": item.engine,
+        "cluster": item.cluster,
+        "namespace": item.namespace,
         "repository": location,
     }

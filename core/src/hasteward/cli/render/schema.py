@@ -13,12 +13,12 @@ _DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
 
 def with_schema(catalog: Catalog) -> list[str]:
-    """The commands whose answers have a type."""
+    """Return the names of the commands that declare the type of their result."""
     return [name for name, command in catalog.commands().items() if command.data]
 
 
 def events_schema() -> dict[str, Any]:
-    """The schema of a line of ``--output jsonl``. The last line is the result."""
+    """Return the schema of a line of ``--output jsonl``: an event, or the result in the last line."""
     document = _schema_of(Line)
     envelope = _schema_of(Envelope)
     document["$defs"] |= envelope.pop("$defs", {})
@@ -30,7 +30,7 @@ def events_schema() -> dict[str, Any]:
 
 
 def report_schema() -> dict[str, Any]:
-    """The schema of a run report. The schema of each command describes its `data`."""
+    """Return the schema of a run report. The schema of each command describes its `data`."""
     document = _schema_of(Report)
     line = _schema_of(Line)
     document["$defs"] |= line.pop("$defs")
@@ -40,9 +40,11 @@ def report_schema() -> dict[str, Any]:
 
 
 def schema(command: str, catalog: Catalog | None = None) -> dict[str, Any]:
-    """The schema of the envelope of `command`, including its `data`."""
+    """Return the schema of the envelope of `command`, including its `data`."""
     envelope = _schema_of(Envelope)
-    data = _schema_of(imported((catalog or installed())[command].data or Any))
+    catalog = catalog or installed()
+    result_type = imported(catalog[command].data or Any)
+    data = _schema_of(result_type)
     definitions = {**envelope.pop("$defs", {}), **data.pop("$defs", {})}
     definitions["Data"] = data
     envelope["properties"]["data"] = {"anyOf": [{"$ref": "#/$defs/Data"}, {"type": "null"}]}

@@ -24,17 +24,17 @@ class Verbatim(str):
 
 
 def signed(count: int) -> str:
-    """``+1.4 GiB``, ``-12 B``."""
+    """Format a change in size: ``+1.4 GiB``, ``-12 B``."""
     return f"{'-' if count < 0 else '+'}{size(abs(count))}"
 
 
 def moment(when: datetime) -> str:
-    """``2026-11-21 11:39:15 UTC``. Always UTC, so that the times in all logs can be compared."""
+    """Format a time as ``2026-11-21 11:39:15 UTC``. Always UTC, so that all logs can be compared."""
     return when.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
 def age(seconds: float) -> str:
-    """``45s``, ``12m``, ``9h``, ``3d``, in the style of kubectl. Hours and days are used from two on."""
+    """Format an age as kubectl does: ``45s``, ``12m``, ``9h``, ``3d``. Hours and days start at two."""
     for unit, length in (("d", 86400), ("h", 3600), ("m", 60)):
         if seconds >= 2 * length or (unit == "m" and seconds >= length):
             return f"{seconds // length:.0f}{unit}"
@@ -42,11 +42,11 @@ def age(seconds: float) -> str:
 
 
 def readable(text: str) -> str:
-    """The text with its RFC 3339 times in the format of `moment`."""
-    return _RFC_3339.sub(lambda found: _moment(found[0]), text)
+    """Rewrite the RFC 3339 times in a text in the format of `moment`."""
+    return _RFC_3339.sub(lambda match: _reformat_timestamp(match[0]), text)
 
 
-def _moment(stamp: str) -> str:
+def _reformat_timestamp(stamp: str) -> str:
     try:
         return moment(datetime.fromisoformat(stamp))
     except (ValueError, OverflowError):
@@ -54,7 +54,7 @@ def _moment(stamp: str) -> str:
 
 
 def width(text: str) -> int:
-    """The width on a terminal."""
+    """Return the width of a text on a terminal, where colour codes take no room."""
     return len(_SGR.sub("", text) if "\x1b" in text else text)
 
 
@@ -64,8 +64,10 @@ def wrapped(line: str, columns: int) -> list[str]:
     """
     if isinstance(line, Verbatim) or width(line) <= columns or _PASTE.match(line):
         return [line]
-    gaps = [found.end() for found in _GAP.finditer(_SGR.sub("", line)) if found.end() <= columns * 0.7]
-    indent = " " * max([*gaps, len(line) - len(line.lstrip()) + 2])
+    column_starts = [gap.end() for gap in _GAP.finditer(_SGR.sub("", line))]
+    starts_with_room = [start for start in column_starts if start <= columns * 0.7]
+    hanging_indent = len(line) - len(line.lstrip()) + 2
+    indent = " " * max([*starts_with_room, hanging_indent])
     pieces = [""]
     for word in _WORD.findall(line):
         if pieces[-1].strip() and width(pieces[-1] + word) > columns:
@@ -76,7 +78,7 @@ def wrapped(line: str, columns: int) -> list[str]:
 
 
 def table(header: Sequence[str], rows: Sequence[Sequence[str]], right: Sequence[str] = ()) -> list[str]:
-    """Columns, two spaces apart. Those named in `right` are aligned to the right."""
+    """Format a table with columns two spaces apart. The columns named in `right` are aligned to the right."""
     lines = [header, *rows]
     widths = [max(width(line[column]) for line in lines) for column in range(len(header))]
     text = []

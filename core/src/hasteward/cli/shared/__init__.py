@@ -59,10 +59,15 @@ __all__ = [
 #: settings whose flags may also precede the command
 COMMON = tuple(dict.fromkeys((*CLUSTER, *REPOSITORY, *BASIC)))
 #: all shared settings by name
-SHARED = {one.name: one for one in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH, CONTAINERS)}
+SHARED = {setting.name: setting for setting in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH, CONTAINERS)}
 
 
 def secret_variables(plugins: Plugins) -> set[str]:
-    """The environment variables that hold a secret: ours, and those of the plugins."""
-    ours = {variable for one in SHARED.values() if one.secret for variable in one.env}
-    return ours | {one.env for plugin in plugins.loaded for one in plugin.options if one.secret}
+    """Return the names of the environment variables that hold a secret of core or of a plugin."""
+    variables: set[str] = set()
+    for setting in SHARED.values():
+        if setting.secret:
+            variables.update(setting.env)
+    for plugin in plugins.loaded:
+        variables.update(option.env for option in plugin.options if option.secret)
+    return variables

@@ -23,7 +23,7 @@ _EXCLUSIONS = (
 SELECTION = (DATABASE, *_EXCLUSIONS)
 #: for commands that take data out of a backup. They cannot leave anything out, but the table of a cluster
 #: tells them which of its backups are meant
-PART = (DATABASE, *(replace(one, has_flag=False) for one in _EXCLUSIONS))
+PART = (DATABASE, *(replace(setting, has_flag=False) for setting in _EXCLUSIONS))
 #: for commands that leave the other clusters of a server alone
 SHARE = (
     replace(DATABASE, help="A database of the cluster, if it shares its server; may be given several times."),
