@@ -24,7 +24,7 @@ TABLES = ("clusters", "repositories", "jobs")
 #: read if the user has no file
 SYSTEM_FILE = Path("/etc/hasteward/config.toml")
 #: a valid file has four levels; hundreds would overflow the stack of the code that reads its values
-_DEEPEST = 20
+_MAX_DEPTH = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,31 +47,39 @@ class ConfigFile:
     hidden: Path | None = None
 
     def at(self, *keys: str) -> str:
-        """The file and line of a key, for messages."""
+        """Return the file and line of a key, for messages."""
         return f"{self.path}, line {line_of(self.text, keys)}"
 
 
-def _default(environ: Mapping[str, str]) -> ConfigFile:
-    """The user's file, else the machine's, not read yet. That may be for root alone, which stops nobody."""
+def _find_default_file(environ: Mapping[str, str]) -> ConfigFile:
+    """Locate the user's configuration file, else the machine's, without reading it.
+
+    The machine's file may be readable only by root. That is no error; the file is recorded as `unread`.
+    """
     unread = None
-    for path in filter(None, (default_path(environ), SYSTEM_FILE)):
+    for path in (default_path(environ), SYSTEM_FILE):
         try:
-            if stat.S_ISREG(path.stat().st_mode):
-                is_ours = path != SYSTEM_FILE or os.access(path, os.R_OK)
-                return ConfigFile(path, hidden=_hidden_by(path)) if is_ours else ConfigFile(unread=path)
-        except OSError as error:
-            unread = path if isinstance(error, PermissionError) else unread
+            if path is None or not stat.S_ISREG(path.stat().st_mode):
+                continue
+            if path == SYSTEM_FILE and not os.access(path, os.R_OK):
+                return ConfigFile(unread=path)
+            return ConfigFile(path, hidden=_hidden_by(path))
+        except PermissionError:
+            unread = path
+        except OSError:
+            continue
     return ConfigFile(unread=unread)
 
 
 def _hidden_by(path: Path) -> Path | None:
+    """Return the machine's configuration file if it is readable but `path` is used instead."""
     if os.access(SYSTEM_FILE, os.R_OK) and not SYSTEM_FILE.samefile(path):
         return SYSTEM_FILE
     return None
 
 
 def default_path(environ: Mapping[str, str]) -> Path | None:
-    """``hasteward/config.toml`` below XDG_CONFIG_HOME or ~/.config; None without a home."""
+    """Return ``hasteward/config.toml`` below XDG_CONFIG_HOME or ~/.config; None without a home directory."""
     return xdg_path(environ, "CONFIG", "hasteward/config.toml")
 
 
@@ -80,35 +88,36 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
 
     Raises InvalidInput if a named file is missing, for invalid TOML, and for unknown keys.
     """
-    file = ConfigFile(Path(named).expanduser()) if named else _default(environ)
-    if (path := file.path) is None:
+    file = ConfigFile(Path(named).expanduser()) if named else _find_default_file(environ)
+    path = file.path
+    if path is None:
         return file
     try:
-        file = replace(file, text=_text(path))
+        file = replace(file, text=_read_text(path))
     except FileNotFoundError:
         raise InvalidInput(f"the configuration file {path} does not exist", code="config.missing") from None
     except OSError as error:
         raise InvalidInput(
             f"the configuration file {path} cannot be read: {error.strerror}", code="config.unreadable"
         ) from error
-    document = _document(file)
+    document = _parse_toml(file)
     tables = {kind: document.pop(kind) for kind in TABLES if kind in document}
-    document = _named(document, file, known)
+    document = _normalize_keys(document, file, known)
     values: dict[str, Value] = {}
     options: dict[str, object] = {}
     for key, value in document.items():
-        setting = _setting(key, file, known)
+        setting = _setting_for_key(key, file, known)
         if setting.engine:
             options[key] = value
         else:
             require_in_file(setting, path)
             values[key] = from_toml(setting, value, f"{key} in {path}")
-    secret = any(known[key].secret for key in document)
-    exposed = secret and path.is_file() and others_may_read(path.stat().st_mode)
+    has_secret = any(known[key].secret for key in document)
+    exposed = has_secret and path.is_file() and others_may_read(path.stat().st_mode)
     return replace(file, values=values, exposed=exposed, options=options, tables=tables)
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         return text_of(read_small(path))
     except NotText as error:
@@ -119,7 +128,7 @@ def _text(path: Path) -> str:
         ) from None
 
 
-def _document(file: ConfigFile) -> dict[str, object]:
+def _parse_toml(file: ConfigFile) -> dict[str, object]:
     """Parse the file. Errors never quote it, because it may contain a password."""
     try:
         document = tomllib.loads(file.text)
@@ -134,12 +143,13 @@ def _document(file: ConfigFile) -> dict[str, object]:
         raise InvalidInput(
             f"the configuration file {file.path} has a number with too many digits", code="config.broken"
         ) from None
-    if _is_deeper(document, _DEEPEST):
+    if _is_deeper(document, _MAX_DEPTH):
         raise _too_deep(file)
     return document
 
 
 def _is_deeper(value: object, levels: int) -> bool:
+    """Return whether lists and tables are nested more than `levels` deep."""
     if isinstance(value, dict):
         value = list(value.values())
     if not isinstance(value, list):
@@ -155,15 +165,18 @@ def _too_deep(file: ConfigFile) -> InvalidInput:
     )
 
 
-def _named(
+def _normalize_keys(
     document: Mapping[str, object], file: ConfigFile, known: Mapping[str, Setting]
 ) -> dict[str, object]:
-    """The document with normalized keys: `Backups-Path` becomes `backups_path`."""
-    found: dict[str, object] = {}
+    """Return the document with normalized keys: `Backups-Path` becomes `backups_path`.
+
+    Raises InvalidInput for a key that is set twice, and for an unknown section.
+    """
+    normalized: dict[str, object] = {}
     for key, value in document.items():
-        plain = key.replace("-", "_").lower()
-        name = plain if plain in known else key
-        if name in found:
+        canonical = key.replace("-", "_").lower()
+        name = canonical if canonical in known else key
+        if name in normalized:
             raise InvalidInput(
                 f"{file.at(key)}: {name!r} is set twice", hint="keep one of them", code="config.broken"
             )
@@ -173,13 +186,14 @@ def _named(
                 hint=f"settings belong at the top of the file, or in [{'.NAME], ['.join(TABLES)}.NAME]",
                 code="config.unknown_key",
             )
-        found[name] = value
-    return found
+        normalized[name] = value
+    return normalized
 
 
-def _setting(key: str, file: ConfigFile, known: Mapping[str, Setting]) -> Setting:
-    found = known.get(key)
-    if found is None:
+def _setting_for_key(key: str, file: ConfigFile, known: Mapping[str, Setting]) -> Setting:
+    """Return the setting for a key of the file, or raise InvalidInput with the most similar name."""
+    match = known.get(key)
+    if match is None:
         names = [setting.name for setting in known.values() if setting.in_file]
         close = difflib.get_close_matches(key.replace("-", "_").lower(), names, n=1, cutoff=0.5)
         raise InvalidInput(
@@ -188,7 +202,7 @@ def _setting(key: str, file: ConfigFile, known: Mapping[str, Setting]) -> Settin
             hint="hasteward config show   (lists every setting)",
             code="config.unknown_key",
         )
-    return found
+    return match
 
 
 def require_in_file(setting: Setting, path: Path | None) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import chain
 
 from hasteward.config.file import ConfigFile, read, require_in_file
 from hasteward.config.setting import Kind, Setting, Value
@@ -71,13 +72,13 @@ Given = Mapping[str, str | bool | tuple[str, ...] | None]
 class Settings:
     """The settings of one run by name. Reading a setting that the command does not have is a bug.
 
-    `of_repository` are those with which its repository is opened, if that has a table of its own.
+    `of_repository` are the settings with which its repository is opened, if that has a table of its own.
     """
 
     def __init__(
         self, resolved: Iterable[Resolved], file: ConfigFile, of_repository: Settings | None = None
     ) -> None:
-        self._resolved = {one.setting.name: one for one in resolved}
+        self._resolved = {value.setting.name: value for value in resolved}
         self.file = file
         self.of_repository = of_repository or self
 
@@ -85,49 +86,49 @@ class Settings:
         return name in self._resolved
 
     def all(self) -> tuple[Resolved, ...]:
-        """Every value, in the order of the settings."""
+        """Return every value with its origin, in the order of the settings."""
         return tuple(self._resolved.values())
 
     def resolved(self, name: str) -> Resolved:
-        """One value with its origin."""
+        """Return one value with its origin."""
         return self._resolved[name]
 
     def text(self, name: str) -> str:
-        """A text or a choice; "" if it is not set."""
+        """Return a text or a choice; "" if it is not set."""
         value = self._resolved[name].value
         return "" if value is None else str(value)
 
     def required(self, name: str) -> str:
-        """A text that must be set. Raises InvalidInput, which names the flag and the variable."""
-        found = self.text(name)
-        if not found:
+        """Return a text that must be set. Raises InvalidInput, which names the flag and the variable."""
+        value = self.text(name)
+        if not value:
             setting = self._resolved[name].setting
             raise InvalidInput(
                 f"{setting.flag} is required", hint=f"give {setting.ways}", code="setting.missing"
             )
-        return found
+        return value
 
     def options(self) -> dict[str, Value]:
-        """The options of the selected engine, by name."""
-        return {name: one.value for name, one in self._resolved.items() if one.setting.engine}
+        """Return the options of the selected engine, by name."""
+        return {name: option.value for name, option in self._resolved.items() if option.setting.engine}
 
     def flag(self, name: str) -> bool:
-        """A boolean."""
+        """Return the value of a boolean setting."""
         return bool(self._resolved[name].value)
 
     def integer(self, name: str) -> int | None:
-        """A whole number; None if it is not set."""
+        """Return a whole number; None if it is not set."""
         value = self._resolved[name].value
         return value if isinstance(value, int) else None
 
     def seconds(self, name: str) -> float:
-        """A number of seconds."""
+        """Return a number of seconds."""
         value = self._resolved[name].value
         assert isinstance(value, int | float)  # noqa: S101  every such setting has a default
         return float(value)
 
     def items(self, name: str) -> tuple[str, ...]:
-        """A list, or the words of a command."""
+        """Return a list, or the words of a command; empty if the setting is not set."""
         value = self._resolved[name].value
         return value if isinstance(value, tuple) else ()
 
@@ -149,7 +150,7 @@ def resolve(
     options that each installed engine adds to the command. Raises InvalidInput for invalid values and files,
     and for a flag of another engine.
     """
-    config = _one(known["config"], given, environ, ConfigFile())
+    config = _resolve_setting(known["config"], given, environ, ConfigFile())
     file = read(str(config.value or ""), environ, known)
     return resolve_job(settings, {}, environ, file, engines, given)
 
@@ -162,54 +163,67 @@ def resolve_job(  # noqa: PLR0917  one argument for each source of values
     engines: Mapping[str, Sequence[Setting]] = _NO_ENGINES,
     given: Given = _NO_FLAGS,
 ) -> Settings:
-    """The same with a file that was read. The values in `tables` override everything but flags."""
+    """Resolve `settings` and the selected engine's options, with a configuration file that is already read.
+
+    The order of priority is: the flags in `given`, `tables`, the environment, the top of the file, defaults.
+    """
 
     def value(setting: Setting) -> Resolved:
-        typed = given.get(setting.name) not in (None, ())
+        has_flag = given.get(setting.name) not in (None, ())
         of_table = tables.get(setting.name)
-        if of_table and typed:
-            return replace(_one(setting, given, environ, file), overridden=of_table.value)
-        return of_table or _one(setting, given, environ, file)
+        if of_table and has_flag:
+            return replace(_resolve_setting(setting, given, environ, file), overridden=of_table.value)
+        return of_table or _resolve_setting(setting, given, environ, file)
 
-    found = {one.name: value(one) for one in settings}
-    if chosen := found.get("engine"):
-        engine = _spelled(str(chosen.value or ""), engines)
-        found["engine"] = replace(chosen, value=engine or chosen.value)
-        found |= {one.name: value(one) for one in _options(engine, given, engines)}
-    return Settings(found.values(), file)
+    values = {setting.name: value(setting) for setting in settings}
+    if chosen := values.get("engine"):
+        engine = _canonical_engine(str(chosen.value or ""), engines)
+        values["engine"] = replace(chosen, value=engine or chosen.value)
+        values |= {option.name: value(option) for option in _engine_options(engine, given, engines)}
+    return Settings(values.values(), file)
 
 
 def without_flags(
     settings: Iterable[Setting], environ: Mapping[str, str], file: ConfigFile
 ) -> dict[str, Value]:
-    """The values of settings from the environment, the file and the defaults only."""
-    return {one.name: _one(one, {}, environ, file).value for one in settings}
+    """Return the values of settings from the environment, the file and the defaults only."""
+    return {setting.name: _resolve_setting(setting, {}, environ, file).value for setting in settings}
 
 
-def _spelled(engine: str, engines: Iterable[str]) -> str:
-    """The engine in its own spelling, whatever the case in `engine` is."""
-    meant = [one for one in engines if one.lower() == engine.lower()]
-    return meant[0] if len(meant) == 1 else engine
+def _canonical_engine(engine: str, engines: Iterable[str]) -> str:
+    """Return the installed engine's name that matches `engine` ignoring case; else `engine` unchanged."""
+    matches = [name for name in engines if name.lower() == engine.lower()]
+    return matches[0] if len(matches) == 1 else engine
 
 
-def _options(engine: str, given: Given, engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
-    """The options of `engine`; if that is "", those of all engines, each name once."""
+def _engine_options(engine: str, given: Given, engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
+    """Return the options of `engine`, or if that is "", the options of all engines with each name once.
+
+    Raises InvalidInput if a flag of another engine was given.
+    """
     if not engine:
-        return list({one.name: one for settings in engines.values() for one in settings}.values())
+        by_name = {option.name: option for option in chain.from_iterable(engines.values())}
+        return list(by_name.values())
     if engine not in engines:
         return []  # the unknown engine is reported later, with the list of installed ones
     chosen = list(engines[engine])
-    names = {one.name for one in chosen}
+    names = {option.name for option in chosen}
     for owner, settings in engines.items():
-        for one in settings:
-            if one.name not in names and given.get(one.name) not in (None, ()):
+        for option in settings:
+            if option.name not in names and given.get(option.name) not in (None, ()):
                 raise InvalidInput(
-                    f"{one.flag} is an option of engine {owner}, not of {engine}", code="option.other_engine"
+                    f"{option.flag} is an option of engine {owner}, not of {engine}",
+                    code="option.other_engine",
                 )
     return chosen
 
 
-def _one(setting: Setting, given: Given, environ: Mapping[str, str], file: ConfigFile) -> Resolved:
+def _resolve_setting(
+    setting: Setting, given: Given, environ: Mapping[str, str], file: ConfigFile
+) -> Resolved:
+    """Resolve one setting: from its flag, else the environment, else the top of the file, else its
+    default.
+    """
     flag = given.get(setting.name)
     if flag not in (None, ()):
         value = from_text(setting, flag, setting.flag) if isinstance(flag, str) else flag

@@ -21,8 +21,9 @@ JOB_KEYS = frozenset({"command", "clusters", "all_clusters", "repositories", "ti
 def without_secrets(
     document: Mapping[str, Any], known: Mapping[str, Setting], *, hooks: bool
 ) -> dict[str, Any]:
-    """A file, or one of its tables, with None for each value that is or may hold a secret. With `hooks`,
-    commands and addresses are kept as they are.
+    """Return a copy of a configuration file or table, with None for each value that may hold a secret.
+
+    With `hooks`, commands and notification addresses are kept as they are.
     """
     saved: dict[str, Any] = {}
     for written, value in document.items():
@@ -31,23 +32,27 @@ def without_secrets(
             tables = {name: table for name, table in value.items() if isinstance(table, dict)}
             saved[key] = {name: without_secrets(table, known, hooks=hooks) for name, table in tables.items()}
         else:
-            saved[key] = _value(key, value, known, hooks=hooks)
+            saved[key] = _safe_value(key, value, known, hooks=hooks)
     return saved
 
 
-def _value(key: str, value: object, known: Mapping[str, Setting], *, hooks: bool) -> object:
+def _safe_value(key: str, value: object, known: Mapping[str, Setting], *, hooks: bool) -> object:
+    """Return the value to save in a backup; None if it may hold a secret, as any unknown setting may."""
     words = value if isinstance(value, list | tuple) else [value]
     if not all(isinstance(word, str | int | float) for word in words):
         return None
     if key in JOB_KEYS or not value:
         return value
-    setting, text = known.get(key), " ".join(map(str, words))
+    setting = known.get(key)
+    text = " ".join(map(str, words))
     if setting is None or (setting.secret and key not in ADDRESSES):
         return None
     if key in ADDRESSES or (setting.kind is Kind.COMMAND and key not in PREFIXES):
         return value if hooks else None
     if may_hold_secret(text) or secrets_in(text):
         return None
-    # an address without its password still tells where a repository is
     masked = without_passwords(text)
-    return value if masked == text else masked if key == "backups_path" else None
+    if masked == text:
+        return value
+    # an address without its password still tells where a repository is
+    return masked if key == "backups_path" else None

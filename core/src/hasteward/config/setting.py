@@ -56,7 +56,9 @@ class Setting:
     @property
     def flag(self) -> str:
         """``--long-name``, "" if there is none."""
-        return (self.spelled or "--" + self.name.replace("_", "-")) if self.has_flag else ""
+        if not self.has_flag:
+            return ""
+        return self.spelled or "--" + self.name.replace("_", "-")
 
     @property
     def ways(self) -> str:
@@ -66,13 +68,13 @@ class Setting:
 
 
 def lasting(name: str, kind: Kind, text: str, **more: Any) -> Setting:
-    """A setting that can also be in the file, or in the variable ``HASTEWARD_<NAME>``."""
+    """Define a setting that can also be in the file, or in the variable ``HASTEWARD_<NAME>``."""
     more.setdefault("default", _EMPTY.get(kind))
     return Setting(name, kind, text, env=(f"HASTEWARD_{name.upper()}",), **more)
 
 
 def per_run(name: str, kind: Kind, text: str, **more: Any) -> Setting:
-    """A setting that must be given for each run: the file cannot have it, nor a variable without `env`."""
+    """Define a setting that the top of the file cannot set. It has a variable only if `env` is passed."""
     more.setdefault("default", _EMPTY.get(kind))
     return Setting(name, kind, text, in_file=False, **more)
 
@@ -83,36 +85,38 @@ class KnownSettings(Mapping[str, Setting]):
     """
 
     def __init__(self, first: Iterable[Setting], *more: Callable[[], Iterable[Setting]]) -> None:
-        self._found = {one.name: one for one in first}
-        self._more = list(more)
+        self._by_name = {setting.name: setting for setting in first}
+        self._pending_sources = list(more)
 
-    def _fetch(self) -> None:
-        for one in self._more.pop(0)():
-            self._found.setdefault(one.name, one)
+    def _load_next_source(self) -> None:
+        """Add the settings of the next source. Names that are already known keep their setting."""
+        source = self._pending_sources.pop(0)
+        for setting in source():
+            self._by_name.setdefault(setting.name, setting)
 
     def __getitem__(self, name: str) -> Setting:
-        while name not in self._found and self._more:
-            self._fetch()
-        return self._found[name]
+        while name not in self._by_name and self._pending_sources:
+            self._load_next_source()
+        return self._by_name[name]
 
     def __iter__(self) -> Iterator[str]:
-        while self._more:
-            self._fetch()
-        return iter(self._found)
+        while self._pending_sources:
+            self._load_next_source()
+        return iter(self._by_name)
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
 
 
 def engine_settings(options: Mapping[str, Iterable[OptionSpec]]) -> dict[str, tuple[Setting, ...]]:
-    """The options of all engines as settings, by engine."""
+    """Convert the options of all engines to settings, by engine."""
     return {
-        engine: tuple(setting_of(one, engine=engine) for one in specs) for engine, specs in options.items()
+        engine: tuple(setting_of(spec, engine=engine) for spec in specs) for engine, specs in options.items()
     }
 
 
 def setting_of(spec: OptionSpec, *, engine: str = "", plugin: str = "") -> Setting:
-    """The option of an engine, or of another plugin, as a setting."""
+    """Convert the option of an engine, or of another plugin, to a setting."""
     return Setting(
         spec.name,
         spec.kind,

@@ -18,7 +18,7 @@ class Table:
     """A table such as ``[clusters.shop]``. Without a name, it stands for the settings at the top of the file,
     which apply if there is no table of this kind.
 
-    That of a cluster can come from a plugin instead, with the `source`, `policy` and `problem` of a
+    A cluster's table can come from a plugin instead, with the `source`, `policy` and `problem` of a
     `NamedCluster`.
     """
 
@@ -39,14 +39,16 @@ class Table:
         return str(self) if self.source else f"{self} of {self.file.path}"
 
     def lacks(self, key: str) -> InvalidInput:
-        """The error for a missing setting."""
+        """Return the error for a setting that the table must have."""
         why = f"{self} has no {key}"
         if not self.name:
             why = f"there is no [{self.kind}.NAME], and no {key} at the top of the file"
         return self.wrong("", why, f'write: {key} = "..."', "setting.missing")
 
     def wrong(self, key: str, why: str, hint: str, code: str) -> InvalidInput:
-        """An error about `key`, or about the whole table if it does not contain the key."""
+        """Return an error that points to the line of `key`, or to the table if it does not contain the
+        key.
+        """
         if self.source:
             return InvalidInput(f"{self}: {why}", hint="correct its labels or settings", code=code)
         keys = [self.kind, self.name, key] if key in self.values else [self.kind, self.name]
@@ -54,8 +56,8 @@ class Table:
         return InvalidInput(f"{where}: {why}", hint=hint, code=code)
 
     def resolved(self, known: Mapping[str, Setting], beside: Collection[str] = ()) -> dict[str, Resolved]:
-        """The values of the table. Raises InvalidInput for keys that are not in `known` or `beside`."""
-        found = {}
+        """Convert the table's values, skipping the keys in `beside`. Raises InvalidInput for unknown keys."""
+        values = {}
         for key, raw in self.values.items():
             if key in beside:
                 continue
@@ -63,24 +65,27 @@ class Table:
             if name not in known:
                 close = difflib.get_close_matches(name, [*beside, *known], n=1, cutoff=0.5)
                 why = f"{self} has no setting {key!r}" + (f"; did you mean {close[0]!r}?" if close else "")
-                there = f"it can have {', '.join([*beside, *known])}"
-                raise self.wrong(key, why, there, "config.unknown_key")
+                hint = f"it can have {', '.join([*beside, *known])}"
+                raise self.wrong(key, why, hint, "config.unknown_key")
             try:
                 value = from_toml(known[name], raw, key)
             except InvalidInput as error:
                 raise self.wrong(key, error.message, error.hint, error.code) from None
-            found[name] = Resolved(known[name], value, Origin.TABLE, f"{name} in {self}", self.name)
-        return found
+            values[name] = Resolved(known[name], value, Origin.TABLE, f"{name} in {self}", self.name)
+        return values
 
     def text(self, key: str, default: str) -> str:
-        """A text value."""
+        """Return the value of `key`, or `default`. Raises InvalidInput if the value is not a string."""
         value = self.values.get(key, default)
         if not isinstance(value, str):
             raise self.wrong(key, f"{key} is not text in quotes", f'write: {key} = "..."', "setting.invalid")
         return value
 
-    def named(self, key: str, there: Mapping[str, Table]) -> list[Table] | None:
-        """The tables that are listed under `key`; None if the key is missing."""
+    def named(self, key: str, candidates: Mapping[str, Table]) -> list[Table] | None:
+        """Return the `candidates` that this table lists under `key`; None if the key is missing.
+
+        The name of a policy selects all tables with that policy. An unknown name raises InvalidInput.
+        """
         names = self.values.get(key)
         if names is None:
             return None
@@ -89,17 +94,23 @@ class Table:
             hint = f'write: {key} = ["..."], or remove the line to mean all'
             raise self.wrong(key, f"{key} is not a list of names in quotes", hint, "setting.invalid")
         for name in names:
-            if not any(name in {one.name, one.policy or one.name} for one in there.values()):
-                hint = f"there are: {', '.join(there)}" if there else f"write a table [{key}.{name}]"
+            if not any(name in {table.name, table.policy or table.name} for table in candidates.values()):
+                hint = (
+                    f"there are: {', '.join(candidates)}" if candidates else f"write a table [{key}.{name}]"
+                )
                 raise self.wrong(key, f"there is no [{key}.{name}]", hint, "config.unknown_name")
-        found = {one.name: one for name in names for one in there.values() if name in {one.name, one.policy}}
-        return list(found.values())
+        selected: dict[str, Table] = {}
+        for name in names:
+            selected |= {
+                table.name: table for table in candidates.values() if name in {table.name, table.policy}
+            }
+        return list(selected.values())
 
 
 def tables(file: ConfigFile, kind: str) -> dict[str, Table]:
-    """All tables of one kind by name, in the order of the file."""
+    """Return all tables of one kind by name, in the order of the file."""
     named = file.tables.get(kind, {})
-    if not isinstance(named, dict) or not all(isinstance(one, dict) for one in named.values()):
+    if not isinstance(named, dict) or not all(isinstance(table, dict) for table in named.values()):
         raise InvalidInput(
             f"{file.at(kind)}: {kind} must be tables with names",
             hint=f"start each with a line [{kind}.NAME]",

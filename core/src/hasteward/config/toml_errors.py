@@ -12,11 +12,11 @@ _PLACE = re.compile(r"\(at line (\d+), column (\d+)\)")
 #: ``cluster = box``, ``cluster: box``, ``cluster box``
 _SETTING = re.compile(r"\s*([A-Za-z][\w-]*)\s*([=:]?)\s*(.*)")
 _CURLY = re.compile("[\u2018-\u201f\u00ab\u00bb]")
-_WORDS = {"true": "true", "yes": "true", "on": "true", "false": "false", "no": "false", "off": "false"}
+_BOOLEANS = {"true": "true", "yes": "true", "on": "true", "false": "false", "no": "false", "off": "false"}
 
 
 def explain_toml_error(text: str, problem: str) -> tuple[str, str, str]:
-    """The place, the reason and the correction for an error message of `tomllib`."""
+    """Return the place, the reason and the correction for `problem`, the error of `tomllib` about `text`."""
     lines = text.replace("\r\n", "\n").split("\n")  # as TOML counts them
     place = _PLACE.search(problem)
     number = int(place[1]) if place else _last_with_text(lines)
@@ -24,23 +24,23 @@ def explain_toml_error(text: str, problem: str) -> tuple[str, str, str]:
     if "overwrite" in problem:
         return where, "it sets something that is already set", "keep one of the lines"
     line = lines[min(number, len(lines)) - 1]
-    if place and (unseen := _invisible(line[int(place[2]) - 1 :][:1])):
-        return f"{where}, column {place[2]}", *unseen
+    with_column = where
+    if place:
+        column = int(place[2])
+        with_column = f"{where}, column {column}"
+        if explanation := _explain_invisible(line[column - 1 : column]):
+            return with_column, *explanation
     if line.startswith("```"):
         return where, "it is a code fence of Markdown", "remove the lines with backticks"
-    found = _SETTING.fullmatch(line)
-    if found is None:
-        return (
-            where + (f", column {place[2]}" if place else ""),
-            "it is not a setting",
-            'write: name = "value"',
-        )
-    name, sign, value = found.groups()
-    return (where, *_setting(name, sign, value.strip()))
+    setting = _SETTING.fullmatch(line)
+    if setting is None:
+        return with_column, "it is not a setting", 'write: name = "value"'
+    name, sign, value = setting.groups()
+    return (where, *_explain_setting(name, sign, value.strip()))
 
 
-def _invisible(character: str) -> tuple[str, str] | None:
-    """The reason and the correction, if the parser has stopped at something that an editor does not show."""
+def _explain_invisible(character: str) -> tuple[str, str] | None:
+    """Return the reason and the correction if an editor would not show `character`; otherwise None."""
     if character == "\r":
         return "it ends with a carriage return alone", "save the file with Unix line ends"
     if character.isprintable() or character == "\t":
@@ -50,30 +50,23 @@ def _invisible(character: str) -> tuple[str, str] | None:
 
 
 def _last_with_text(lines: list[str]) -> int:
-    """The last line that is not empty, where the error is if the file ends too early."""
+    """Return the number of the last non-empty line, where the error is if the file ends too early."""
     return max((number for number, line in enumerate(lines, 1) if line.strip()), default=1)
 
 
-def _setting(name: str, sign: str, value: str) -> tuple[str, str]:
-    right = f'write: {name} = "..."'
-    why = f"the quotes or brackets of {name} do not match"
+def _explain_setting(name: str, sign: str, value: str) -> tuple[str, str]:
+    """Return the reason and the correction for an invalid line such as ``cluster: box``."""
+    correction = f'write: {name} = "..."'
     if sign != "=":
-        why = f"there is no equals sign after {name}"
-    elif not value or value.startswith("#"):
-        why = f"{name} has no value"
-    elif _CURLY.search(value[0] + value[-1]):
-        why, right = (
-            f"the value of {name} has typographic quotes",
-            f"{right}, with plain quotes",
-        )
-    elif value.lower() in _WORDS:
-        why = f"the value of {name} is not a boolean of TOML"
-        right = f"write: {name} = {_WORDS[value.lower()]}"
-    elif value[0] not in "\"'[{":
-        why = f"the value of {name} has no quotes around it"
-    elif "\\" in value and value[0] == '"':
-        why, right = (
-            f"the value of {name} contains a backslash",
-            f"put single quotes around it: {name} = '...'",
-        )
-    return why, right
+        return f"there is no equals sign after {name}", correction
+    if not value or value.startswith("#"):
+        return f"{name} has no value", correction
+    if _CURLY.search(value[0] + value[-1]):
+        return f"the value of {name} has typographic quotes", f"{correction}, with plain quotes"
+    if value.lower() in _BOOLEANS:
+        return f"the value of {name} is not a boolean of TOML", f"write: {name} = {_BOOLEANS[value.lower()]}"
+    if value[0] not in "\"'[{":
+        return f"the value of {name} has no quotes around it", correction
+    if "\\" in value and value[0] == '"':
+        return f"the value of {name} contains a backslash", f"put single quotes around it: {name} = '...'"
+    return f"the quotes or brackets of {name} do not match", correction

@@ -19,12 +19,13 @@ _ANY_VALUE_IS_TRUE = "NO_COLOR"
 
 
 def _invalid(setting: Setting, place: str, wanted: str, got: object) -> InvalidInput:
+    """Return the error for a value of the wrong form. A value that may be secret is not quoted."""
     shown = "the value given" if setting.secret or setting.is_command else repr(got)
     return InvalidInput(f"{place}: {shown} is not {wanted}", code="setting.invalid")
 
 
 def parse_boolean(text: str) -> bool | None:
-    """True or False for the usual spellings, None for anything else."""
+    """Return True or False for the usual spellings, and None for anything else."""
     word = text.strip().lower()
     if word in _TRUE:
         return True
@@ -32,7 +33,7 @@ def parse_boolean(text: str) -> bool | None:
 
 
 def from_text(setting: Setting, text: str, place: str) -> Value:
-    """Convert `text`. `place` says where it was found, for messages."""
+    """Convert `text` to the setting's type. `place` says where the text was found, for messages."""
     if not setting.secret:
         # pasted values often have spaces around them; in a password they may be intended
         text = text.strip()
@@ -59,7 +60,7 @@ def from_text(setting: Setting, text: str, place: str) -> Value:
 
 def expand_home(path: str) -> str:
     """Expand ``~/`` or ``$HOME/`` at the start of a path, because no shell has done it."""
-    prefix = next((one for one in ("~/", "$HOME/", "${HOME}/") if path.startswith(one)), "")
+    prefix = next((home for home in ("~/", "$HOME/", "${HOME}/") if path.startswith(home)), "")
     # an earlier release did not expand it, so there may be a repository in a directory named ~
     if not prefix or Path(path, "config").is_file():
         return path
@@ -67,13 +68,13 @@ def expand_home(path: str) -> str:
 
 
 def _choice(setting: Setting, text: str, place: str) -> str:
-    """The choice in its own spelling, whatever the case of `text` is."""
+    """Return the setting's choice that matches `text`, ignoring case. Raises InvalidInput if none does."""
     if text in setting.choices:
         return text
-    meant = next((one for one in setting.choices if one.lower() == text.lower()), "")
-    if not meant:
+    match = next((choice for choice in setting.choices if choice.lower() == text.lower()), "")
+    if not match:
         raise _invalid(setting, place, f"one of {', '.join(setting.choices)}", text)
-    return meant
+    return match
 
 
 def _check_form(setting: Setting, text: str, place: str) -> None:
@@ -112,6 +113,7 @@ def _seconds(setting: Setting, given: str | float, place: str) -> float:
 
 
 def _check_escapes(setting: Setting, text: str, place: str) -> None:
+    """Raise InvalidInput for a control character, which usually comes from a backslash in double quotes."""
     if _CONTROL.search(text) and not setting.secret:
         raise InvalidInput(
             f"{place} contains a control character: in double quotes, a backslash is an escape character",

@@ -15,41 +15,50 @@ _LINE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 
 
 def read(name: str, place: str) -> dict[str, str]:
-    """The variables in a file. `place` is where its name was given."""
+    """Read the variables in the file `name`. `place` says where that name was given, for messages."""
     try:
         return parse(read_small(Path(name)), name)
     except OSError as error:
-        raise _wrong(f"{name} cannot be read: {error.strerror}", f"see {place}") from error
+        raise _variables_error(f"{name} cannot be read: {error.strerror}", f"see {place}") from error
 
 
 def parse(content: bytes, name: str) -> dict[str, str]:
-    """Quotes and comments work as in a shell, nothing else is interpreted. Errors say `name`, and never quote
-    the content, because it has secrets.
+    """Parse lines such as ``export NAME="value" # comment``.
+
+    Quotes and comments work as in a shell; nothing else is interpreted. Errors name the source by `name`, and
+    never quote the content, because it has secrets.
     """
     try:
         text = text_of(content)
     except NotText as error:
-        raise _wrong(f"{name} is not text: {error}", "save it again and choose UTF-8") from None
-    found = {}
+        raise _variables_error(f"{name} is not text: {error}", "save it again and choose UTF-8") from None
+    variables = {}
     for number, line in enumerate(text.splitlines(), 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
         match = _LINE.fullmatch(line.strip())
-        value = _value(match[2]) if match else None
+        value = _parse_value(match[2]) if match else None
         if match is None or value is None:
-            raise _wrong(f"{name}, line {number}, is not NAME=VALUE", "put quotes around a value with spaces")
-        found[match[1]] = value
-    return found
+            raise _variables_error(
+                f"{name}, line {number}, is not NAME=VALUE", "put quotes around a value with spaces"
+            )
+        variables[match[1]] = value
+    return variables
 
 
-def _value(text: str) -> str | None:
-    """The whole text if it is one word, as ``a#b`` and ``"a #b"`` are; else the word before a comment."""
-    for end in (len(text), *(comment.start() for comment in re.finditer(r"\s#", text))):
+def _parse_value(text: str) -> str | None:
+    """Unquote the text after ``NAME=``, and drop a trailing comment. Returns None unless it is one word.
+
+    The whole text is tried first, because the ``#`` in ``a#b`` or ``"a #b"`` starts no comment.
+    """
+    comment_starts = [comment.start() for comment in re.finditer(r"\s#", text)]
+    for end in (len(text), *comment_starts):
         with suppress(ValueError):
-            if len(words := shlex.split(text[:end])) <= 1:
+            words = shlex.split(text[:end])
+            if len(words) <= 1:
                 return "".join(words)
     return None
 
 
-def _wrong(message: str, hint: str) -> InvalidInput:
+def _variables_error(message: str, hint: str) -> InvalidInput:
     return InvalidInput(message, hint=hint, code="setting.variables")
