@@ -4,26 +4,48 @@ from __future__ import annotations
 
 import json
 import math
-from typing import Any
+from typing import Any, NamedTuple
 
-from hasteward import ClusterRef, Diagnosis, Health, Known, Remediation, Severity, TriageReport, size
+from hasteward import (
+    Assessment,
+    ClusterRef,
+    Diagnosis,
+    Health,
+    Known,
+    Remediation,
+    Severity,
+    TriageReport,
+    size,
+)
 from hasteward_vault.analyse import (
     LAG_ENTRIES,
     Analysis,
+    Question,
     Uncertainty,
     analyse,
     lacks_token,
     raft_of,
     status_of,
 )
+from hasteward_vault.analyse.verdict import claims_to_lead
 from hasteward_vault.evidence import Evidence, MemberEvidence
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 
 #: a volume with a smaller share of free space than this is reported as almost full
 _LEAST_FREE = 0.1
+#: the members' versions are reported if there are at least this many different ones
 _LEAST_VERSIONS = 2
-#: a server that has ended this often is not expected to recover
+#: a server that has restarted this often is not expected to recover
 _CRASH_LOOP = 3
+
+
+class _Finding(NamedTuple):
+    """A diagnosis that does not have its evidence and its member yet."""
+
+    name: str
+    severity: Severity
+    summary: str
+    remedy: str
 
 
 def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> TriageReport:
@@ -36,6 +58,9 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
     first).
     """
     analysis = analyse(evidence, lag_entries=lag_entries)
+    primaries = [
+        member.name for member in evidence.members if member.name == analysis.leader or claims_to_lead(member)
+    ]
     return TriageReport(
         cluster=cluster,
         authority=analysis.authority,
@@ -44,122 +69,139 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
         diagnoses=diagnose(cluster, evidence, analysis),
         details=_details(evidence, analysis),
         newest=(analysis.leader,) if analysis.leader else (),
-        primaries=tuple(
-            member.name
-            for member in evidence.members
-            if member.name == analysis.leader or ((status := status_of(member)) is not None and status.active)
+        primaries=tuple(primaries),
+        donors=tuple(
+            assessment.member for assessment in analysis.assessments if assessment.health is Health.HEALTHY
         ),
-        donors=tuple(a.member for a in analysis.assessments if a.health is Health.HEALTHY),
         evidence=evidence,
     )
 
 
 def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
-    """All findings, those about the cluster first."""
-    found = [*_about_leader(cluster, evidence, analysis), *_about_quorum(cluster, evidence, analysis)]
-    found += _may_return(cluster, analysis)
-    found += _dead_peers(cluster, analysis)
-    found += _versions(cluster, evidence)
+    """Return all diagnoses: first those about the cluster, then those about each member."""
+    diagnoses = [*_about_leader(cluster, evidence, analysis), *_about_quorum(cluster, evidence, analysis)]
+    diagnoses += _about_possible_returns(cluster, analysis)
+    diagnoses += _about_dead_peers(cluster, analysis)
+    diagnoses += _about_versions(cluster, evidence)
     for member in evidence.members:
-        found += _about_member(cluster, evidence, member, analysis)
-    return tuple(found)
+        diagnoses += _about_member(cluster, evidence, member, analysis)
+    return tuple(diagnoses)
 
 
-def _kubectl(cluster: ClusterRef, evidence: Evidence, member: str, command: str) -> str:
+def _exec_command(cluster: ClusterRef, evidence: Evidence, member: str, command: str) -> str:
     container = evidence.stateful_set.container
     return f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- {command}"
 
 
-def _logs(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
+def _logs_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
     return f"kubectl logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200"
 
 
-def _program(evidence: Evidence) -> str:
+def _cli_name(evidence: Evidence) -> str:
+    """Return the name of the CLI in the server's container: ``vault``, or ``bao`` for OpenBao."""
     return "vault" if evidence.stateful_set.container == "vault" else "bao"
 
 
-def _about_token(evidence: Evidence) -> tuple[str, str]:
-    """Why it is refused, and the remedy."""
+def _refused_token_finding(evidence: Evidence) -> _Finding:
+    """Explain why the server refuses the token: it is invalid, or its policy lacks a permission."""
     if evidence.invalid_token:
-        return "the token has expired, or is not valid", NEW_TOKEN
-    remedy = "give the token this policy: hasteward get file deploy/vault/backup.hcl"
-    return "the token lacks permission to read the Raft configuration", remedy
+        summary = "the token has expired, or is not valid"
+        remedy = NEW_TOKEN
+    else:
+        summary = "the token lacks permission to read the Raft configuration"
+        remedy = "give the token this policy: hasteward get file deploy/vault/backup.hcl"
+    return _Finding("vault-token-refused", Severity.CRITICAL, summary, remedy)
 
 
 def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    found = []
+    """Diagnose the open questions because of which no member is proven to lead."""
+    diagnoses = []
     for question in analysis.questions:
-        # another triage would say the same; the server's log has the cause
-        logs = (
-            _logs(cluster, evidence, question.member or evidence.members[0].name) if evidence.members else ""
-        )
-        match question.kind:
-            case Uncertainty.LEADER_UNREAD if lacks_token(evidence):
-                found.append(("vault-token-refused", *_about_token(evidence), question))
-            case Uncertainty.LEADER_UNREAD:
-                found.append(("vault-leader-unread", "whether it leads is unknown", logs, question))
-            case Uncertainty.STALE_LEADER:
-                found.append(
-                    ("vault-stale-leader", "it claims to lead, but has lost its majority", logs, question)
-                )
-            case Uncertainty.TWO_LEADERS:
-                found.append(("vault-two-leaders", "more than one member claims to lead", logs, question))
-            case Uncertainty.OTHER_CLUSTER:
-                found.append(
-                    ("vault-other-cluster", "the members belong to different clusters", logs, question)
-                )
-            case Uncertainty.NO_LEADER:
-                found.append(("vault-no-leader", question.text, logs, question))
-            case Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
-                first = evidence.members[0].name if evidence.members else "POD"
-                remedy = _kubectl(cluster, evidence, first, f"{_program(evidence)} status")
-                found.append((f"vault-{question.kind.replace('_', '-')}", question.text, remedy, question))
-            case Uncertainty.INVENTORY | Uncertainty.NO_QUORUM | Uncertainty.MAY_RETURN:
-                pass  # reported below, or in the verdict
-    return [
-        Diagnosis(name, Severity.CRITICAL, summary, (question.text,), remedy, question.member)
-        for name, summary, remedy, question in found
-    ]
+        finding = _leader_finding(cluster, evidence, question)
+        if finding is not None:
+            name, severity, summary, remedy = finding
+            diagnoses.append(Diagnosis(name, severity, summary, (question.text,), remedy, question.member))
+    return diagnoses
 
 
-def _may_return(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
+def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question) -> _Finding | None:
+    """Return the finding for an open question about the leader, or None if it is reported elsewhere."""
+    # Another triage would say the same. The cause is in the server's log, so that is the usual remedy.
+    logs = (
+        _logs_command(cluster, evidence, question.member or evidence.members[0].name)
+        if evidence.members
+        else ""
+    )
+    match question.kind:
+        case Uncertainty.LEADER_UNREAD if lacks_token(evidence):
+            return _refused_token_finding(evidence)
+        case Uncertainty.LEADER_UNREAD:
+            return _Finding("vault-leader-unread", Severity.CRITICAL, "whether it leads is unknown", logs)
+        case Uncertainty.STALE_LEADER:
+            summary = "it claims to lead, but has lost its majority"
+            return _Finding("vault-stale-leader", Severity.CRITICAL, summary, logs)
+        case Uncertainty.TWO_LEADERS:
+            summary = "more than one member claims to lead"
+            return _Finding("vault-two-leaders", Severity.CRITICAL, summary, logs)
+        case Uncertainty.OTHER_CLUSTER:
+            summary = "the members belong to different clusters"
+            return _Finding("vault-other-cluster", Severity.CRITICAL, summary, logs)
+        case Uncertainty.NO_LEADER:
+            return _Finding("vault-no-leader", Severity.CRITICAL, question.text, logs)
+        case Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
+            pod = evidence.members[0].name if evidence.members else "POD"
+            remedy = _exec_command(cluster, evidence, pod, f"{_cli_name(evidence)} status")
+            return _Finding(
+                f"vault-{question.kind.replace('_', '-')}", Severity.CRITICAL, question.text, remedy
+            )
+        case Uncertainty.INVENTORY | Uncertainty.NO_QUORUM | Uncertainty.MAY_RETURN:
+            return None  # These have diagnoses of their own, or appear in the report's `authority_reason`.
+
+
+def _about_possible_returns(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
+    """Diagnose each member or peer that blocks a bootstrap because it may return with later data."""
     summary = "it may have the latest data, so the cluster cannot be bootstrapped without it"
-    return [
-        Diagnosis(
-            "vault-may-return",
-            Severity.CRITICAL,
-            summary,
-            (question.text,),
-            f"kubectl describe pod {question.member} -n {cluster.namespace}"
-            if question.member
-            else f"hasteward triage {cluster.flags}",
-            question.member,
+    diagnoses = []
+    for question in analysis.questions:
+        if question.kind is not Uncertainty.MAY_RETURN:
+            continue
+        if question.member:
+            remedy = f"kubectl describe pod {question.member} -n {cluster.namespace}"
+        else:
+            remedy = f"hasteward triage {cluster.flags}"
+        diagnoses.append(
+            Diagnosis(
+                "vault-may-return", Severity.CRITICAL, summary, (question.text,), remedy, question.member
+            )
         )
-        for question in analysis.questions
-        if question.kind is Uncertainty.MAY_RETURN
-    ]
+    return diagnoses
 
 
 def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    left = analysis.survival
-    if left is not None and left.lost:
-        which = next(m.ordinal for m in evidence.members if m.name == left.fit[0].name)
+    """Diagnose a majority that is lost for good, is lost for now, or cannot spare another voter."""
+    remaining = analysis.survival
+    if remaining is not None and remaining.lost:
+        survivor = remaining.candidates[0]
+        ordinal = next(member.ordinal for member in evidence.members if member.name == survivor.name)
         return [
             Diagnosis(
                 "vault-majority-lost",
                 Severity.CRITICAL,
                 "the majority is lost for good: no writes until one member bootstraps the cluster",
-                (left.text,),
-                f"continue with {left.fit[0].name}, which gives up what only the lost members had:"
-                f" hasteward repair {cluster.flags} -i {which} --force",
+                (remaining.text,),
+                f"continue with {survivor.name}, which gives up what only the lost members had:"
+                f" hasteward repair {cluster.flags} -i {ordinal} --force",
             )
         ]
     quorum = analysis.quorum
     if quorum is None or quorum.spare > 0 or quorum.voters == 1:
         return []
-    down = [a.member for a in analysis.assessments if a.health is not Health.HEALTHY]
-    first = (*down, *(match.member for match in analysis.peers if match.member), "POD")[0]
-    describe = f"kubectl describe pod {first} -n {cluster.namespace}"
+    unhealthy = [
+        assessment.member for assessment in analysis.assessments if assessment.health is not Health.HEALTHY
+    ]
+    suspects = unhealthy or [match.member for match in analysis.peers if match.member]
+    pod = suspects[0] if suspects else "POD"
+    describe = f"kubectl describe pod {pod} -n {cluster.namespace}"
     if quorum.spare < 0:
         return [
             Diagnosis(
@@ -181,7 +223,8 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     ]
 
 
-def _dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
+def _about_dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
+    """Warn about each peer that is still in the Raft configuration although its pod is gone."""
     return [
         Diagnosis(
             "vault-dead-peer",
@@ -195,73 +238,97 @@ def _dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
     ]
 
 
-def _versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
-    versions: dict[str, list[str]] = {}
+def _about_versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
+    """Warn if the members run different server versions."""
+    members_by_version: dict[str, list[str]] = {}
     for member in evidence.members:
         status = status_of(member)
         if status is not None:
-            versions.setdefault(status.version, []).append(member.name)
-    if len(versions) < _LEAST_VERSIONS:
+            members_by_version.setdefault(status.version, []).append(member.name)
+    if len(members_by_version) < _LEAST_VERSIONS:
         return []
-    words = tuple(f"{', '.join(names)}: {version}" for version, names in sorted(versions.items()))
+    lines = tuple(f"{', '.join(names)}: {version}" for version, names in sorted(members_by_version.items()))
     remedy = f"kubectl get pods -n {cluster.namespace} -o wide"
     summary = "the members run different versions"
-    return [Diagnosis("vault-version-skew", Severity.WARNING, summary, words, remedy)]
+    return [Diagnosis("vault-version-skew", Severity.WARNING, summary, lines, remedy)]
 
 
 def _about_member(
     cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
 ) -> list[Diagnosis]:
-    found = []
-    status = status_of(member)
+    """Diagnose one member: its server, its free disk space, and the data that restores kept on its volume."""
+    diagnoses = []
     assessment = analysis.assessment(member.name)
-    said = assessment.evidence if assessment is not None else ()
-    describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
-    logs = _logs(cluster, evidence, member.name)
-    repairable = assessment is not None and assessment.remediation in {
-        Remediation.RESTART,
-        Remediation.RESEED,
-    }
-    if status is not None and status.sealed and status.initialized:
-        remedy = _kubectl(cluster, evidence, member.name, f"{_program(evidence)} operator unseal")
-        found.append(("vault-sealed", Severity.CRITICAL, f"{member.name} is sealed", remedy))
-    elif status is not None and not status.initialized:
+    finding = _seal_finding(cluster, evidence, member)
+    if finding is None and assessment is not None:
+        finding = _health_finding(cluster, evidence, member, analysis, assessment)
+    if finding is not None:
+        name, severity, summary, remedy = finding
+        known = assessment.evidence if assessment is not None else ()
+        missing = assessment.missing if assessment is not None else ()
+        unknown = tuple(f"unknown: {what}" for what in missing)
+        diagnoses.append(Diagnosis(name, severity, summary, known + unknown, remedy, member.name))
+    return diagnoses + _about_disk_space(cluster, evidence, member) + _about_kept_data(cluster, member)
+
+
+def _seal_finding(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> _Finding | None:
+    """Return a finding if the member's server is not initialized or is sealed, otherwise None."""
+    status = status_of(member)
+    if status is None:
+        return None
+    if not status.initialized:
         summary = f"{member.name} is empty and has joined no cluster"
-        found.append(("vault-not-joined", Severity.WARNING, summary, logs))
-    elif assessment is not None:
-        match assessment.health:
-            case Health.DOWN:
-                remedy = _replacement(cluster, member, analysis, logs) or describe
-                found.append(("vault-member-down", Severity.CRITICAL, f"{member.name} is down", remedy))
-            case Health.LAGGING:
-                summary = f"{member.name} lags behind the leader"
-                found.append(("vault-lagging", Severity.WARNING, summary, logs))
-            case Health.NOT_STREAMING if status is not None and status.active and not repairable:
-                # a server that was frozen during an election may never step down
-                summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
-                remedy = (
-                    f"if that stays so, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
-                )
-                found.append(("vault-not-following", Severity.CRITICAL, summary, remedy))
-            case Health.NOT_STREAMING:
-                summary = f"{member.name} runs, but does not follow the leader"
-                remedy = f"hasteward repair {cluster.flags}" if repairable else logs
-                found.append(("vault-not-following", Severity.CRITICAL, summary, remedy))
-            case Health.UNDETERMINABLE if analysis.leader or status is None:
-                summary = f"the state of {member.name} is unknown"
-                found.append(("vault-member-unread", Severity.WARNING, summary, logs))
-            case Health.UNDETERMINABLE | Health.HEALTHY:
-                pass
-    missing = tuple(f"unknown: {what}" for what in assessment.missing) if assessment is not None else ()
-    named = [
-        Diagnosis(name, level, text, (*said, *missing), remedy, member.name)
-        for name, level, text, remedy in found
-    ]
-    return [*named, *_disk(cluster, evidence, member), *_kept(cluster, member)]
+        return _Finding(
+            "vault-not-joined", Severity.WARNING, summary, _logs_command(cluster, evidence, member.name)
+        )
+    if status.sealed:
+        remedy = _exec_command(cluster, evidence, member.name, f"{_cli_name(evidence)} operator unseal")
+        return _Finding("vault-sealed", Severity.CRITICAL, f"{member.name} is sealed", remedy)
+    return None
 
 
-def _replacement(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis, logs: str) -> str:
-    """For a server that ends again and again beside a proven leader. Nothing can read its files then."""
+def _health_finding(
+    cluster: ClusterRef,
+    evidence: Evidence,
+    member: MemberEvidence,
+    analysis: Analysis,
+    assessment: Assessment,
+) -> _Finding | None:
+    """Return the finding for a member's assessed health.
+
+    There is none for a healthy member, nor for a member whose health is unknown only because nobody leads.
+    """
+    logs = _logs_command(cluster, evidence, member.name)
+    is_repairable = assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
+    match assessment.health:
+        case Health.DOWN:
+            describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
+            remedy = _crash_loop_remedy(cluster, member, analysis, logs) or describe
+            return _Finding("vault-member-down", Severity.CRITICAL, f"{member.name} is down", remedy)
+        case Health.LAGGING:
+            return _Finding("vault-lagging", Severity.WARNING, f"{member.name} lags behind the leader", logs)
+        case Health.NOT_STREAMING if claims_to_lead(member) and not is_repairable:
+            # A server that was frozen during an election may never step down.
+            summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
+            remedy = f"if that stays so, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
+            return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
+        case Health.NOT_STREAMING:
+            summary = f"{member.name} runs, but does not follow the leader"
+            remedy = f"hasteward repair {cluster.flags}" if is_repairable else logs
+            return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
+        case Health.UNDETERMINABLE if analysis.leader or status_of(member) is None:
+            summary = f"the state of {member.name} is unknown"
+            return _Finding("vault-member-unread", Severity.WARNING, summary, logs)
+        case Health.UNDETERMINABLE | Health.HEALTHY:
+            return None
+
+
+def _crash_loop_remedy(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis, logs: str) -> str:
+    """Return the remedy for a server in a crash loop while another member is proven to lead; otherwise "".
+
+    The files of such a server cannot be read, so they can only be given up without a capture. `logs` is the
+    command that shows the server's log.
+    """
     if not analysis.leader or not isinstance(member.pod, Known) or member.pod.value.restarts < _CRASH_LOOP:
         return ""
     return (
@@ -271,7 +338,8 @@ def _replacement(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis
     )
 
 
-def _kept(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:
+def _about_kept_data(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:
+    """Report each file on the member's volume in which a restore has kept the replaced data."""
     return [
         Diagnosis(
             "vault-restore-kept",
@@ -285,7 +353,8 @@ def _kept(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:
     ]
 
 
-def _disk(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
+def _about_disk_space(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
+    """Diagnose a volume that is almost full, and suggest doubling the size of its PVC."""
     if not isinstance(member.volume, Known):
         return []
     volume = member.volume.value
@@ -311,9 +380,13 @@ def _disk(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> li
 
 
 def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
+    """Build the JSON object for the triage report's `details`; `report` lists its keys."""
     details: dict[str, Any] = {
         "leader": analysis.leader or None,
-        "questions": [{"kind": q.kind.value, "member": q.member, "text": q.text} for q in analysis.questions],
+        "questions": [
+            {"kind": question.kind.value, "member": question.member, "text": question.text}
+            for question in analysis.questions
+        ],
         "deadPeers": [match.peer.id for match in analysis.dead],
         "peers": [
             {
@@ -327,10 +400,11 @@ def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
             for match in analysis.peers
         ],
     }
-    left = analysis.survival
-    if left is not None:
+    remaining = analysis.survival
+    if remaining is not None:
         details["survivors"] = [
-            {"member": one.name, "term": one.log.term, "index": one.log.index} for one in left.survivors
+            {"member": survivor.name, "term": survivor.log.term, "index": survivor.log.index}
+            for survivor in remaining.survivors
         ]
     quorum = analysis.quorum
     if quorum is not None:

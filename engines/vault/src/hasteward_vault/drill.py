@@ -117,18 +117,19 @@ _STILL_SEALED = 5
 def drill(
     context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
 ) -> AbstractContextManager[ScratchServer | None]:
-    """Start the server in a pod with the image of the members."""
+    """Return a context manager that runs a scratch server in a pod with the members' image."""
     if options.programs:
         raise InvalidInput(
             "a backup of Vault or OpenBao can be verified only in a pod",
             hint="--scratch-namespace NAME",
             code="option.ignored",
         )
-    found = read_set(context, cluster)
-    names = {f"{found.name}-{number}" for number in range(found.replicas)}
-    listed = context.kubernetes.list(PODS, cluster.namespace)
-    pods = [pod for pod in listed if pod["metadata"]["name"] in names]
-    helper = helper_like(next(iter(pods), None), found.container, options)
+    stateful_set = read_set(context, cluster)
+    member_names = {f"{stateful_set.name}-{number}" for number in range(stateful_set.replicas)}
+    all_pods = context.kubernetes.list(PODS, cluster.namespace)
+    pods = [pod for pod in all_pods if pod["metadata"]["name"] in member_names]
+    model_pod = pods[0] if pods else None
+    helper = helper_like(model_pod, stateful_set.container, options)
     return in_a_pod(VAULT, context, cluster, manifest, options, helper=helper, pods=pods)
 
 
@@ -150,7 +151,11 @@ class VaultScratch:
         return RestoreOutcome(("all entries",))
 
     def dump(self, sink: DumpSink) -> DumpProof | None:
-        """Stop the server and write the entries of its database file. Returns None without unseal keys."""
+        """Stop the server and write the entries of its database file to `sink`.
+
+        If there are unseal keys, the server is then started again and unsealed, which proves that the data
+        can be decrypted. Without keys there is no such proof, and None is returned.
+        """
         self.run(_STOP)
         argv = ["cat", f"{self.quarters.folder}/data/vault.db"]
         with tempfile.TemporaryFile() as file:
@@ -161,7 +166,7 @@ class VaultScratch:
 
             download(self.context, self.quarters.place, argv, keep, what=what, algorithm=Algorithm.SHA256)
             getattr(sink, "begin")("entries", "")  # noqa: B009  the sink of a drill has it
-            for key, value in _entries(file):
+            for key, value in _read_entries(file):
                 sink.write(encoded(key, value))
         if not self.keys:
             return None
@@ -169,7 +174,7 @@ class VaultScratch:
         return DumpProof("", "", ())
 
     def inventory(self) -> Inventory:
-        """Reads both the snapshot's archive and the entries that `dump` writes."""
+        """Return an inventory that reads both the snapshot's archive and the entries that `dump` writes."""
         return RaftInventory()
 
     def run(self, script: str, feed: str = "") -> None:
@@ -183,12 +188,12 @@ class VaultScratch:
                 code="scratch.sealed",
             )
         if answer.exit_status != 0:
-            said = " ".join(answer.stderr.split()) or "no message"
-            raise RunFailed(f"the scratch server failed: {said}", code="scratch.start")
+            message = " ".join(answer.stderr.split()) or "no message"
+            raise RunFailed(f"the scratch server failed: {message}", code="scratch.start")
 
 
-def _entries(file: IO[bytes]) -> list[tuple[bytes, bytes]]:
-    """The entries in a Raft database file (``vault.db``)."""
+def _read_entries(file: IO[bytes]) -> list[tuple[bytes, bytes]]:
+    """Return the key and value of each entry in a Raft database file (``vault.db``)."""
 
     def blocks(first: int, count: int) -> bytes:
         file.seek(first * bolt.BLOCK)
@@ -207,19 +212,20 @@ def start(
 ) -> VaultScratch:
     """Start an empty server and initialise it. The restore replaces its data, including its own key."""
     del cluster, manifest, options
-    server = VaultScratch(context, quarters, _keys(str(context.options.get("unseal_keys") or "")))
+    server = VaultScratch(context, quarters, _read_unseal_keys(str(context.options.get("unseal_keys") or "")))
     server.run(_START)
     return server
 
 
-def _keys(name: str) -> tuple[str, ...]:
-    if not name:
+def _read_unseal_keys(path: str) -> tuple[str, ...]:
+    """Return the unseal keys in the file at `path`, or no keys if `path` is empty."""
+    if not path:
         return ()
     try:
-        return tuple(text_of(read_small(Path(name).expanduser())).split())
+        return tuple(text_of(read_small(Path(path).expanduser())).split())
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error
-        raise InvalidInput(f"{name} cannot be read: {why}", code="secret.file") from None
+        raise InvalidInput(f"{path} cannot be read: {why}", code="secret.file") from None
 
 
 VAULT: Final = ServerKind(

@@ -93,7 +93,11 @@ class Watched:
 
 @dataclass(frozen=True, slots=True)
 class Lifetime:
-    """The seconds that a token has `left`, None if it never expires, and those that it began with."""
+    """The time to live of a token.
+
+    `left` is the seconds until it expires, or None if it never does. `full` is the seconds it was created
+    with.
+    """
 
     left: int | None
     full: int
@@ -101,13 +105,16 @@ class Lifetime:
 
     @property
     def due(self) -> bool:
-        """Whether to renew it. That is a write to Raft, so a command that polls does not do it each time."""
+        """Whether the token should be renewed: it is renewable, and has used more than 1 % of its time.
+
+        A renewal is a write to Raft, so a command that polls must not renew the token every time.
+        """
         return self.renewable and self.left is not None and self.left < 0.99 * self.full
 
 
 @dataclass(frozen=True, slots=True)
 class InvalidToken(Forbidden):
-    """Not read because the server does not even let the token look itself up."""
+    """A reading that failed because the token is invalid: it may not even look itself up."""
 
 
 NO_LIFETIME = Absent("no token is kept between commands")
@@ -123,16 +130,15 @@ class Raft:
     token: Reading[Lifetime] = NO_LIFETIME
 
     def watch(self, peer: str) -> Watched | None:
-        """The autopilot state of a peer."""
-        rows = self.watched.value if isinstance(self.watched, Known) else ()
-        return next((row for row in rows if row.id == peer), None)
+        """Return the autopilot state of the peer with this id, or None if it is not known."""
+        if not isinstance(self.watched, Known):
+            return None
+        return next((state for state in self.watched.value if state.id == peer), None)
 
 
 @dataclass(frozen=True, slots=True)
 class RaftLog:
-    """Read from a server's files: the last configuration it applied, and the term and index of its last
-    entry.
-    """
+    """The configuration that a server applied last, and its last entry's term and index, from its files."""
 
     peers: tuple[Peer, ...]
     term: int
@@ -163,7 +169,7 @@ class MemberEvidence:
 
     `raft` is read only from a member that claims to lead: a standby forwards the request to the leader. `log`
     and `claim` are read only when no member leads: `log` from the files of a running server, `claim` (the
-    volume its claim is bound to) for a member that does not run. Without a claim there is no data. `kept` are
+    volume its PVC is bound to) for a member that does not run. Without a PVC there is no data. `kept` are
     the files in which restores kept replaced data.
     """
 
@@ -188,9 +194,12 @@ class Evidence:
 
     @property
     def invalid_token(self) -> str:
-        """Why a member that claims to lead does not know the token; "" if none says so."""
-        return next((one.raft.reason for one in self.members if isinstance(one.raft, InvalidToken)), "")
+        """The reason given by the first member that rejects the token as invalid; "" if none does."""
+        for member in self.members:
+            if isinstance(member.raft, InvalidToken):
+                return member.raft.reason
+        return ""
 
     def member(self, name: str) -> MemberEvidence | None:
-        """The member with this name."""
+        """Return the member with this name, or None."""
         return next((member for member in self.members if member.name == name), None)

@@ -1,4 +1,4 @@
-"""Builds plans, and the steps of a repair. Pure."""
+"""Builds the plans of backups, restores and repairs. Pure."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ from hasteward_vault.evidence import Evidence, MemberEvidence
 
 
 def dump_plan(cluster: ClusterRef, *, member: str, why: str, index: int | None, doubt: str) -> Plan:
-    """The plan of a backup. `doubt` is why the member is not proven to lead; empty when it is."""
+    """Build the plan of a backup from `member`, which has applied the Raft log up to `index`.
+
+    `why` is the reason for choosing the member. `doubt` is why it is not proven to lead; "" if it is.
+    """
     notes = ["the snapshot is encrypted; only the unseal keys of its time can open it"]
     check = "check it against its own SHA256SUMS"
     if doubt:
@@ -58,35 +61,36 @@ class RestoreFacts:
     notes: tuple[str, ...]
 
 
-def restore_plan(cluster: ClusterRef, words: RestoreFacts) -> Plan:
-    """The steps of a restore, and the data it replaces."""
+def restore_plan(cluster: ClusterRef, facts: RestoreFacts) -> Plan:
+    """Build the plan of a restore: its steps, and the data that it replaces."""
     steps = []
-    if words.kept:
+    if facts.kept:
         steps.append(
             Step(
-                f"save the live data to {words.kept} on the volume of {words.leader}",
+                f"save the live data to {facts.kept} on the volume of {facts.leader}",
                 Reversal.REVERSIBLE,
             )
         )
-    forced = " with -force" if words.differences else ""
+    forced = " with -force" if facts.differences else ""
     steps += [
         Step(
-            f"install the snapshot ({size(words.size)}) through {words.leader}{forced}; the server verifies"
+            f"install the snapshot ({size(facts.size)}) through {facts.leader}{forced}; the server verifies"
             " its checksums first",
-            Reversal.REVERSIBLE if words.kept else Reversal.FORWARD_ONLY,
+            Reversal.REVERSIBLE if facts.kept else Reversal.FORWARD_ONLY,
         ),
         Step("wait until every member is unsealed and a majority follows the leader"),
     ]
-    live = f"entry {words.live_index}" if words.live_index is not None else "an unknown entry"
-    fate = f"kept in {words.kept}" if words.kept else "NOT kept"
+    live = f"entry {facts.live_index}" if facts.live_index is not None else "an unknown entry"
+    fate = f"kept in {facts.kept}" if facts.kept else "NOT kept"
+    forced_notes = tuple(f"FORCED past: {difference}" for difference in facts.differences)
     return Plan(
         title=(
-            f"restore {cluster.namespace}/{cluster.name} from snapshot {words.snapshot[:8]}"
-            f" (Raft entry {words.index}, taken {words.taken})"
+            f"restore {cluster.namespace}/{cluster.name} from snapshot {facts.snapshot[:8]}"
+            f" (Raft entry {facts.index}, taken {facts.taken})"
         ),
         steps=tuple(steps),
-        gives_up=(f"all data of {words.leader} (up to {live}; {fate})",),
-        notes=(*(f"FORCED past: {difference}" for difference in words.differences), *words.notes),
+        gives_up=(f"all data of {facts.leader} (up to {live}; {fate})",),
+        notes=forced_notes + facts.notes,
     )
 
 
@@ -110,15 +114,18 @@ class Kind(StrEnum):
 def repair_plan(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, targets: tuple[Target, ...]
 ) -> RepairPlan:
-    """How each target is repaired. Raises Refused if one cannot be captured, or no majority would remain."""
+    """Plan the repair of each target.
+
+    Raises Refused if a member's data cannot be captured, or if no majority would remain.
+    """
     dead = {match.peer.id for match in analysis.dead}
     treatments = []
     for target in targets:
         if target.remediation is Remediation.BOOTSTRAP:
-            treatments.append(_bootstrap(cluster, evidence, analysis, target))
+            treatments.append(_plan_bootstrap(cluster, evidence, analysis, target))
             continue
         if target.member in dead:
-            acts: tuple[Act, ...] = (_remove(target.member, target.member),)
+            acts: tuple[Act, ...] = (_remove_peer_step(target.member, target.member),)
             treatments.append(Treatment(target, acts, {"peer": target.member}))
             continue
         member = evidence.member(target.member)
@@ -128,33 +135,39 @@ def repair_plan(
                 hint=f"hasteward triage {cluster.flags}",
                 code="plan.no_leader",
             )
-        treatments.append(_treat(cluster, evidence, analysis, target, member))
+        treatments.append(_plan_member_repair(cluster, evidence, analysis, target, member))
     return RepairPlan(tuple(treatments), notes=_repair_notes(treatments))
 
 
-def _bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target) -> Treatment:
-    """Capture all remaining data, then restart the survivor as the only peer."""
-    left, name = analysis.survival, target.member
-    survivor = next((one for one in left.fit if one.name == name), None) if left is not None else None
+def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target) -> Treatment:
+    """Plan a bootstrap: capture all remaining data, then restart the target as the only peer.
+
+    Raises Refused unless the target is a peer with the latest log of all survivors.
+    """
+    name = target.member
+    remaining = analysis.survival
+    candidates = remaining.candidates if remaining is not None else ()
+    survivor = next((candidate for candidate in candidates if candidate.name == name), None)
     member = evidence.member(name)
-    if left is None or survivor is None or survivor.peer is None or member is None:
+    if remaining is None or survivor is None or survivor.peer is None or member is None:
         raise Refused(
             f"the cluster cannot be bootstrapped from {name}: {analysis.reason}",
             hint=f"hasteward triage {cluster.flags}",
             code="plan.not_lost",
         )
     folder = evidence.stateful_set.data
+    others = [other for other in remaining.survivors if other is not survivor]
     acts = [
-        _capture(one.name, f"its log ends at entry {one.log.index}", folder)
-        for one in (survivor, *(other for other in left.survivors if other is not survivor))
+        _capture_step(server.name, f"its log ends at entry {server.log.index}", folder)
+        for server in [survivor] + others
     ]
-    peers = json.dumps([{"id": survivor.peer.id, "address": survivor.peer.address, "non_voter": False}])
+    peers_json = json.dumps([{"id": survivor.peer.id, "address": survivor.peer.address, "non_voter": False}])
     write = f"write raft/peers.json on {name}, which makes it the only peer when it starts"
     restart = (
         f"delete pod {name}; its StatefulSet recreates it, and it bootstraps the cluster from its own data"
     )
     acts += [
-        Act("alone", Kind.ALONE, name, write, Reversal.REVERSIBLE, {"data": folder, "peers": peers}),
+        Act("alone", Kind.ALONE, name, write, Reversal.REVERSIBLE, {"data": folder, "peers": peers_json}),
         Act("start-alone", Kind.START_ALONE, name, restart, _FORWARD),
         Act("lead", Kind.LEAD, name, f"wait until {name} leads; it has to be unsealed", Reversal.READ_ONLY),
     ]
@@ -163,14 +176,19 @@ def _bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, targ
         if status is not None and not status.initialized:
             text = f"wait until {other.name}, which is empty, has joined; it has to be unsealed"
             acts.append(Act(f"follow-{other.name}", Kind.FOLLOW, other.name, text, Reversal.READ_ONLY))
-    pod = member.pod.value.uid if isinstance(member.pod, Known) else ""
-    preconditions = {"pod": pod, "term": str(survivor.log.term), "index": str(survivor.log.index)}
+    pod_uid = member.pod.value.uid if isinstance(member.pod, Known) else ""
+    preconditions = {"pod": pod_uid, "term": str(survivor.log.term), "index": str(survivor.log.index)}
     return Treatment(target, tuple(acts), preconditions)
 
 
-def _treat(
+def _plan_member_repair(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target, member: MemberEvidence
 ) -> Treatment:
+    """Plan the restart or the reseed of one member of a cluster that has a leader.
+
+    A reseed captures the member's data if required, removes its peer, and deletes its PVC and pod. The
+    preconditions let the steps notice that the pod or its role has changed since the plan was made.
+    """
     pod = member.pod.value if isinstance(member.pod, Known) else None
     preconditions = {"pod": pod.uid if pod is not None else "", "leader": analysis.leader}
     name = target.member
@@ -178,17 +196,17 @@ def _treat(
     if not target.remediation.overwrites:
         acts = [
             Act("restart", Kind.RESTART, name, f"delete pod {name}; its StatefulSet recreates it", _FORWARD),
-            _rejoin(name),
+            _rejoin_step(name),
         ]
         return Treatment(target, tuple(acts), preconditions)
     check_majority(cluster, analysis, name)
     acts = []
     if target.capture:
-        _check_capture(cluster, target, member)
-        acts.append(_capture(name, "it neither leads nor follows", evidence.stateful_set.data))
+        _require_capturable(cluster, target, member)
+        acts.append(_capture_step(name, "it neither leads nor follows", evidence.stateful_set.data))
     peer = next((match.peer.id for match in analysis.peers if match.member == name), "")
     if peer:
-        acts.append(_remove(peer, name))
+        acts.append(_remove_peer_step(peer, name))
     if not evidence.stateful_set.claim:
         raise Refused(
             f"the StatefulSet has no volume claim template for the data of {name}, so it would not recreate"
@@ -198,43 +216,45 @@ def _treat(
         )
     claim = f"{evidence.stateful_set.claim}-{name}"
     text = f"delete claim {claim} and pod {name}; its StatefulSet recreates both, empty"
-    acts += [Act("wipe", Kind.WIPE, name, text, _FORWARD, {"claim": claim}), _rejoin(name)]
+    acts += [Act("wipe", Kind.WIPE, name, text, _FORWARD, {"claim": claim}), _rejoin_step(name)]
     return Treatment(target, tuple(acts), preconditions)
 
 
 _FORWARD = Reversal.FORWARD_ONLY
 
 
-def _capture(name: str, state: str, folder: str) -> Act:
+def _capture_step(name: str, state: str, folder: str) -> Act:
+    """Build the step that captures the data `folder` of member `name`; `state` is shown in the plan."""
     text = f"capture the Raft data of {name} ({state}) and verify it"
     return Act(f"capture-{name}", Kind.CAPTURE, name, text, Reversal.READ_ONLY, {"data": folder})
 
 
-def _remove(peer: str, member: str) -> Act:
+def _remove_peer_step(peer: str, member: str) -> Act:
     text = f"remove peer {peer} from the Raft configuration"
     return Act("remove-peer", Kind.REMOVE_PEER, member, text, _FORWARD, {"peer": peer})
 
 
-def _rejoin(name: str) -> Act:
+def _rejoin_step(name: str) -> Act:
     text = f"wait until {name} has joined (retry_join) and follows; it has to be unsealed"
     return Act("rejoin", Kind.REJOIN, name, text, Reversal.READ_ONLY)
 
 
 def check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
-    """Raises Refused if the cluster would have no majority without this member."""
-    votes = any(match.member == name and match.peer.voter for match in analysis.peers)
-    if not votes or analysis.quorum is None:
+    """Raise Refused if the other voters would have no majority once member `name` is removed."""
+    is_voter = any(match.member == name and match.peer.voter for match in analysis.peers)
+    if not is_voter or analysis.quorum is None:
         return
-    left = Quorum(analysis.quorum.voters - 1, analysis.reached_without(name))
-    if left.spare < 0:
+    remaining = Quorum(analysis.quorum.voters - 1, analysis.reached_without(name))
+    if remaining.spare < 0:
         raise Refused(
-            f"without {name} there is no majority ({left}): no writes until it is back",
+            f"without {name} there is no majority ({remaining}): no writes until it is back",
             hint=f"hasteward triage {cluster.flags}   (repair another member first)",
             code="plan.no_majority",
         )
 
 
-def _check_capture(cluster: ClusterRef, target: Target, member: MemberEvidence) -> None:
+def _require_capturable(cluster: ClusterRef, target: Target, member: MemberEvidence) -> None:
+    """Raise Refused unless the member's files can be captured: it runs, and does not claim to lead."""
     pod = member.pod.value if isinstance(member.pod, Known) else None
     status = member.status.value if isinstance(member.status, Known) else None
     if pod is None or not pod.alive or status is None or status.active:
@@ -247,16 +267,18 @@ def _check_capture(cluster: ClusterRef, target: Target, member: MemberEvidence) 
 
 
 def _repair_notes(treatments: list[Treatment]) -> tuple[str, ...]:
-    kinds = {act.kind for treatment in treatments for act in treatment.acts}
+    """Return the plan's notes on what is left to do: unsealing servers, and reseeding former peers."""
+    kinds = set()
+    former_peers = []
+    for treatment in treatments:
+        for act in treatment.acts:
+            kinds.add(act.kind)
+            # Only a bootstrap captures members other than its target, and it drops them as peers.
+            if act.kind == Kind.CAPTURE and act.member != treatment.target.member:
+                former_peers.append(act.member)
     notes = []
     if kinds & {Kind.REJOIN, Kind.LEAD}:
         notes.append("a restarted server is sealed; unseal it, unless auto-unseal is set up")
-    captured = [
-        act.member
-        for treatment in treatments
-        for act in treatment.acts
-        if act.kind == Kind.CAPTURE and act.member != treatment.target.member
-    ]
-    if captured:
-        notes.append(f"no longer peers afterwards; the next repair reseeds them: {', '.join(captured)}")
+    if former_peers:
+        notes.append(f"no longer peers afterwards; the next repair reseeds them: {', '.join(former_peers)}")
     return tuple(notes)

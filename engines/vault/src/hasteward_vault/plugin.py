@@ -48,7 +48,7 @@ _RIGHTS = (
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
 )
-#: to reseed a member its pod and claim are deleted; its StatefulSet recreates both
+#: to reseed a member its pod and PVC are deleted; its StatefulSet recreates both
 _HEAL_RIGHTS = (
     Right("get", "", "pods"),
     Right("delete", "", "pods"),
@@ -63,7 +63,7 @@ class VaultEngine(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Name, capabilities and permissions of the engine."""
+        """Return the engine's name, capabilities and required permissions."""
         return EngineInfo(
             name="vault",
             title="Vault and OpenBao, Raft storage",
@@ -84,7 +84,7 @@ class VaultEngine(EngineSpec):
 
     @hookimpl
     def options(self) -> tuple[OptionSpec, ...]:
-        """The source of the token, and the unseal keys for `verify`."""
+        """Declare the options for the source of the token, and for the unseal keys of `verify`."""
         return (
             OptionSpec(
                 name="token_from",
@@ -104,7 +104,7 @@ class VaultEngine(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """Every StatefulSet installed by a Helm chart of Vault or OpenBao."""
+        """List every StatefulSet that a Helm chart of Vault or OpenBao has installed."""
         from hasteward_vault.collect.clusters import discover
 
         return discover(context, namespace)
@@ -128,7 +128,7 @@ class VaultEngine(EngineSpec):
     def plan(
         self, context: EngineContext, cluster: ClusterRef, report: TriageReport, targets: tuple[Target, ...]
     ) -> RepairPlan:
-        """Remove dead peers, restart members that do not follow, reseed members that are no longer peers."""
+        """Plan to remove dead peers, restart members that do not follow, and reseed former peers."""
         from hasteward_vault.analyse import analyse
         from hasteward_vault.evidence import Evidence
         from hasteward_vault.plan import repair_plan
@@ -157,7 +157,7 @@ class VaultEngine(EngineSpec):
     def drill(
         self, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
     ) -> AbstractContextManager[ScratchServer | None]:
-        """An empty server of the members' image."""
+        """Provide an empty scratch server with the members' image, for a restore test."""
         from hasteward_vault.drill import drill
 
         return drill(context, cluster, manifest, options)
@@ -173,14 +173,14 @@ class VaultEngine(EngineSpec):
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """The snapshots that restores have kept on the members' volumes."""
+        """List the snapshots of replaced data that restores have kept on the members' volumes."""
         from hasteward_vault.restore.kept import find_kept
 
         return tuple(find_kept(context, cluster))
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-        """Delete some of them."""
+        """Delete the chosen snapshots of replaced data from the members' volumes."""
         from hasteward_vault.restore.kept import discard
 
         discard(context, cluster, chosen)

@@ -31,5 +31,5 @@ TOKEN_KEY: Final = "token"  # noqa: S105  a name
 
 
 def pod_of(cluster: ClusterRef, member: str, container: str) -> PodRef:
-    """The server's container of one member; pod and member have the same name."""
+    """Return a reference to a member's server container. The pod is named like the member."""
     return PodRef(cluster.namespace, member, container)

@@ -20,7 +20,7 @@ from hasteward import (
     why_not,
 )
 from hasteward_vault.analyse.members import assess, assess_dead, with_bootstrap
-from hasteward_vault.analyse.survival import Survival, survival
+from hasteward_vault.analyse.survival import Survival, bootstrap_candidate, survival
 from hasteward_vault.analyse.verdict import (
     CONTACT_SECONDS,
     LAG_ENTRIES,
@@ -28,6 +28,7 @@ from hasteward_vault.analyse.verdict import (
     Question,
     Quorum,
     Uncertainty,
+    claims_to_lead,
     is_peer,
     lacks_token,
     leads,
@@ -40,7 +41,7 @@ from hasteward_vault.facts.formatting import counted
 
 @dataclass(frozen=True, slots=True)
 class Analysis:
-    """The verdict. `leader` is the member proven to lead; empty when there is none.
+    """The result of `analyse`. `leader` is the member proven to lead; empty when there is none.
 
     `claimant` is the member whose view of the peers is used: the leader, or a member that claims to lead.
     `dead` are peers of the configuration that have no pod and that the leader no longer hears from. `reached`
@@ -62,7 +63,7 @@ class Analysis:
     survival: Survival | None = None
 
     def reached_without(self, member: str) -> int:
-        """The number of voters other than `member` that are proven to follow the leader."""
+        """Count the voters other than `member` that are proven to follow the leader."""
         return len(self.reached - {member})
 
     def has(self, kind: Uncertainty) -> bool:
@@ -70,59 +71,63 @@ class Analysis:
         return any(question.kind is kind for question in self.questions)
 
     def assessment(self, member: str) -> Assessment | None:
-        """The assessment of one member."""
-        return next((found for found in self.assessments if found.member == member), None)
+        """Return the assessment of the member with this name, or None."""
+        return next((assessment for assessment in self.assessments if assessment.member == member), None)
 
 
 def analyse(evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> Analysis:
-    """Assess every member and the cluster as a whole."""
-    claiming = tuple(m for m in evidence.members if (s := status_of(m)) is not None and s.active)
-    leading = tuple(m for m in claiming if leads(m))
-    claimant = leading[0] if len(leading) == 1 else claiming[0] if len(claiming) == 1 else None
+    """Assess every member and the cluster as a whole. A leader is proven only if no question is open."""
+    claiming = tuple(member for member in evidence.members if claims_to_lead(member))
+    leading = tuple(member for member in claiming if leads(member))
+    candidates = leading or claiming
+    claimant = candidates[0] if len(candidates) == 1 else None
+
     raft = raft_of(claimant)
-    peers = tuple(_match(evidence, peer, raft) for peer in raft.peers) if raft is not None else ()
+    peers = tuple(_match_peer(evidence, peer, raft) for peer in raft.peers) if raft is not None else ()
     voters = [match for match in peers if match.peer.voter]
-    following = [match for match in peers if claimant is not None and _reached(evidence, claimant, match)]
-    reached = frozenset(_name(match) for match in following if match.peer.voter)
+    following = [
+        match for match in peers if claimant is not None and _is_following(evidence, claimant, match)
+    ]
+    reached = frozenset(_member_name_or_peer_id(match) for match in following if match.peer.voter)
     quorum = Quorum(len(voters), len(reached)) if peers else None
-    questions = _questions(evidence, claiming, leading, claimant, quorum)
-    left = survival(evidence, questions)
-    if left is not None and left.short:
-        questions += left.open
-    fit = {one.name: one for one in left.fit} if left is not None and left.lost else {}
+
+    questions = _open_questions(evidence, claiming, leading, claimant, quorum)
+    remaining = survival(evidence, questions)
+    if remaining is not None and remaining.lacks_majority:
+        questions += remaining.open
     leader = leading[0].name if not questions and leading else ""
-    reference = claimant if leader else None
-    dead = tuple(match for match in peers if _dead(evidence, match)) if leader else ()
-    assessments = (
-        *(
-            with_bootstrap(assess(member, peers, reference, lag_entries), fit.get(member.name))
-            for member in evidence.members
-        ),
-        *(assess_dead(match) for match in dead),
-    )
-    authority, reason = _verdict(questions, leader, quorum, left)
+    authority, reason = _decide_authority(questions, leader, quorum, remaining)
+
+    proven_leader = claimant if leader else None
+    dead = tuple(match for match in peers if _is_dead(evidence, match)) if leader else ()
+    assessments = []
+    for member in evidence.members:
+        assessment = assess(member, peers, proven_leader, lag_entries)
+        assessments.append(with_bootstrap(assessment, bootstrap_candidate(remaining, member.name)))
+    assessments += [assess_dead(match) for match in dead]
     return Analysis(
         authority=authority,
         reason=reason,
         questions=questions,
-        assessments=assessments,
+        assessments=tuple(assessments),
         leader=leader,
         claimant=claimant.name if claimant is not None else "",
         quorum=quorum,
         peers=peers,
         dead=dead,
         reached=reached,
-        following=frozenset(map(_name, following)),
-        survival=left,
+        following=frozenset(_member_name_or_peer_id(match) for match in following),
+        survival=remaining,
     )
 
 
-def _match(evidence: Evidence, peer: Peer, raft: Raft) -> PeerMatch:
-    found = next((member.name for member in evidence.members if is_peer(peer, member)), "")
-    return PeerMatch(peer, found, raft.watch(peer.id))
+def _match_peer(evidence: Evidence, peer: Peer, raft: Raft) -> PeerMatch:
+    """Pair a peer of the Raft configuration with its member, if it has one, and its autopilot state."""
+    member_name = next((member.name for member in evidence.members if is_peer(peer, member)), "")
+    return PeerMatch(peer, member_name, raft.watch(peer.id))
 
 
-def _dead(evidence: Evidence, match: PeerMatch) -> bool:
+def _is_dead(evidence: Evidence, match: PeerMatch) -> bool:
     """Whether a peer is gone for good: it has no pod, and the leader's autopilot no longer hears from it.
 
     Only for peers named like pods of the StatefulSet. Any other peer may be a server outside of it.
@@ -140,42 +145,48 @@ def _dead(evidence: Evidence, match: PeerMatch) -> bool:
 # --- the authority ----------------------------------------------------------------------------------------
 
 
-def _verdict(
-    questions: tuple[Question, ...], leader: str, quorum: Quorum | None, left: Survival | None
+def _decide_authority(
+    questions: tuple[Question, ...], leader: str, quorum: Quorum | None, remaining: Survival | None
 ) -> tuple[Authority, str]:
+    """Decide whether it is known which member has the latest data, and return that with the reason."""
     if not questions:
         return Authority.PROVABLE, f"{leader} leads, and a majority follows it ({quorum})"
-    if left is not None and left.lost:
-        return Authority.MAJORITY_LOST, left.text
-    words = "; ".join(question.text for question in questions)
+    if remaining is not None and remaining.lost:
+        return Authority.MAJORITY_LOST, remaining.text
+    reason = "; ".join(question.text for question in questions)
     kinds = {question.kind for question in questions}
     if Uncertainty.OTHER_CLUSTER in kinds:
-        return Authority.DIVERGED, words
-    return Authority.UNDETERMINABLE, words
+        return Authority.DIVERGED, reason
+    return Authority.UNDETERMINABLE, reason
 
 
-def _name(match: PeerMatch) -> str:
+def _member_name_or_peer_id(match: PeerMatch) -> str:
     return match.member or match.peer.id
 
 
-def _reached(evidence: Evidence, claimant: MemberEvidence, match: PeerMatch) -> bool:
-    """Whether a peer is proven to run and to follow the claimant."""
-    leader = status_of(claimant)
+def _is_following(evidence: Evidence, claimant: MemberEvidence, match: PeerMatch) -> bool:
+    """Return whether a peer is proven to run and to follow `claimant`, the member that claims to lead.
+
+    The peer's own status decides. If that was not read, a recent contact in the leader's autopilot state
+    does.
+    """
+    leader_status = status_of(claimant)
     member = evidence.member(match.member)
     if member is claimant:
         return True
-    if leader is None or (member is not None and _gone(member.pod)):
+    if leader_status is None or (member is not None and _is_stopped(member.pod)):
         return False
     status = status_of(member)
     if status is not None:
-        follows = status.leader_cluster_address == leader.leader_cluster_address
+        follows = status.leader_cluster_address == leader_status.leader_cluster_address
         return not status.sealed and follows and bool(status.leader_cluster_address)
-    watched = match.watched if leads(claimant) else None  # a stale leader's autopilot state is outdated
-    heard = watched is not None and watched.contact is not None and watched.contact <= CONTACT_SECONDS
-    return heard and watched is not None and watched.alive and watched.healthy
+    autopilot = match.watched if leads(claimant) else None  # a stale leader's autopilot state is outdated
+    if autopilot is None or autopilot.contact is None:
+        return False
+    return autopilot.contact <= CONTACT_SECONDS and autopilot.alive and autopilot.healthy
 
 
-def _gone(pod: Reading[PodFacts]) -> bool:
+def _is_stopped(pod: Reading[PodFacts]) -> bool:
     """Whether the server is known not to run."""
     match pod:
         case Absent():
@@ -186,18 +197,23 @@ def _gone(pod: Reading[PodFacts]) -> bool:
             return False
 
 
-def _questions(
+def _open_questions(
     evidence: Evidence,
     claiming: tuple[MemberEvidence, ...],
     leading: tuple[MemberEvidence, ...],
     claimant: MemberEvidence | None,
     quorum: Quorum | None,
 ) -> tuple[Question, ...]:
+    """Return every reason why no member is proven to lead.
+
+    `claiming` are the members whose status says that they lead, and `leading` those of them whose Raft
+    configuration agrees. `quorum` was counted from the configuration of `claimant`.
+    """
     questions = []
     if not isinstance(evidence.inventory, Known):
         text = f"the pods could not be listed ({why_not(evidence.inventory)})"
         questions.append(Question(Uncertainty.INVENTORY, text))
-    questions += _kind_questions(evidence)
+    questions += _storage_and_cluster_questions(evidence)
     questions += _leader_questions(evidence, claiming, leading)
     if len(leading) == 1 and claimant is not None and quorum is not None and quorum.spare < 0:
         text = f"{claimant.name} claims to lead, but no majority is proven to follow it ({quorum})"
@@ -205,10 +221,10 @@ def _questions(
     return tuple(questions)
 
 
-def _kind_questions(evidence: Evidence) -> list[Question]:
-    """Servers with other storage than Raft, or of different clusters."""
+def _storage_and_cluster_questions(evidence: Evidence) -> list[Question]:
+    """Return questions about servers that do not use Raft storage, or that belong to different clusters."""
     questions = []
-    ids: dict[str, list[str]] = {}
+    members_by_cluster: dict[str, list[str]] = {}
     for member in evidence.members:
         status = status_of(member)
         if status is None:
@@ -217,11 +233,13 @@ def _kind_questions(evidence: Evidence) -> list[Question]:
             text = f"{member.name} stores its data in {status.storage}, not in Raft"
             questions.append(Question(Uncertainty.OTHER_STORAGE, text, member.name))
         if status.cluster_id:
-            ids.setdefault(status.cluster_id, []).append(member.name)
-    if len(ids) > 1:
-        words = "; ".join(f"{', '.join(names)}: {cluster_id}" for cluster_id, names in sorted(ids.items()))
+            members_by_cluster.setdefault(status.cluster_id, []).append(member.name)
+    if len(members_by_cluster) > 1:
+        listing = "; ".join(
+            f"{', '.join(names)}: {cluster_id}" for cluster_id, names in sorted(members_by_cluster.items())
+        )
         questions.append(
-            Question(Uncertainty.OTHER_CLUSTER, f"the members belong to different clusters ({words})")
+            Question(Uncertainty.OTHER_CLUSTER, f"the members belong to different clusters ({listing})")
         )
     return questions
 
@@ -229,6 +247,11 @@ def _kind_questions(evidence: Evidence) -> list[Question]:
 def _leader_questions(
     evidence: Evidence, claiming: tuple[MemberEvidence, ...], leading: tuple[MemberEvidence, ...]
 ) -> list[Question]:
+    """Explain why there is not exactly one leader; return no questions if there is.
+
+    `claiming` are the members whose status says that they lead, and `leading` those of them whose Raft
+    configuration agrees.
+    """
     if len(leading) == 1:
         return []
     if leading:
@@ -236,7 +259,7 @@ def _leader_questions(
         text = f"{len(leading)} members claim to lead: {names}; an election is in progress, or"
         return [Question(Uncertainty.TWO_LEADERS, f"{text} the members cannot reach each other")]
     if not claiming:
-        return [_no_leader(evidence)]
+        return [_no_leader_question(evidence)]
     questions = []
     for member in claiming:
         match member.raft:
@@ -253,13 +276,14 @@ def _leader_questions(
     return questions
 
 
-def _no_leader(evidence: Evidence) -> Question:
-    states = [status for member in evidence.members if (status := status_of(member)) is not None]
-    if states and not any(status.initialized for status in states):
+def _no_leader_question(evidence: Evidence) -> Question:
+    """Explain a cluster in which no member claims to lead: it is not initialized, or has no leader."""
+    statuses = [member.status.value for member in evidence.members if isinstance(member.status, Known)]
+    if statuses and not any(status.initialized for status in statuses):
         return Question(Uncertainty.NOT_INITIALIZED, "no member that could be read is initialized")
-    sealed = sum(status.sealed for status in states)
-    more = f" ({sealed} of {counted(len(states), 'member')} are sealed)" if sealed else ""
-    return Question(Uncertainty.NO_LEADER, f"no member that could be read claims to lead{more}")
+    sealed = sum(status.sealed for status in statuses)
+    sealed_note = f" ({sealed} of {counted(len(statuses), 'member')} are sealed)" if sealed else ""
+    return Question(Uncertainty.NO_LEADER, f"no member that could be read claims to lead{sealed_note}")
 
 
 __all__ = [

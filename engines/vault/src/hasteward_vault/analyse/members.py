@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward import (
     Absent,
@@ -22,7 +22,13 @@ from hasteward_vault.analyse.verdict import PeerMatch, status_of
 from hasteward_vault.evidence import MemberEvidence, PodFacts, Status
 from hasteward_vault.facts.formatting import counted
 
-Judgement = tuple[Health, tuple[str, ...], tuple[str, ...]]
+
+class Judgement(NamedTuple):
+    """A member's health, the evidence for it, and what could not be found out."""
+
+    health: Health
+    evidence: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
 
 
 def assess(
@@ -32,55 +38,61 @@ def assess(
     lag_entries: int,
 ) -> Assessment:
     """Assess one member against the proven leader. `leader` is None when no leader is proven."""
-    entry = next((found for found in peers if found.member == member.name), None)
-    health, words, missing = _health(member, entry, leader, known=bool(peers), lag_entries=lag_entries)
-    found = remedy(member, entry, leader, health)
+    peer_match = next((match for match in peers if match.member == member.name), None)
+    health, health_evidence, missing = _health(
+        member, peer_match, leader, peers_known=bool(peers), lag_entries=lag_entries
+    )
+    proposal = remedy(member, peer_match, leader, health)
     return Assessment(
         member=member.name,
-        role=_role(member, entry, leader),
+        role=_role(member, peer_match, leader),
         health=health,
-        evidence=(*_pod_words(member.pod), *words, *_disk_words(member)),
+        evidence=(*_describe_pod(member.pod), *health_evidence, *_describe_free_space(member)),
         missing=missing,
-        details=_details(member, entry, leader),
+        details=_details(member, peer_match, leader),
         ordinal=member.ordinal,
-        remediation=found.remediation,
-        reason=found.reason,
-        branch=found.branch,
+        remediation=proposal.remediation,
+        reason=proposal.reason,
+        branch=proposal.branch,
     )
 
 
-def with_bootstrap(found: Assessment, survivor: Survivor | None) -> Assessment:
-    """The assessment, with bootstrap as the remedy if the member can start the cluster anew."""
+def with_bootstrap(assessment: Assessment, survivor: Survivor | None) -> Assessment:
+    """Return the assessment with a bootstrap as its remedy.
+
+    `survivor` is None if the member may not bootstrap the cluster; the assessment is then unchanged.
+    """
     if survivor is None:
-        return found
-    reach = f"entry {survivor.log.index} of term {survivor.log.term}"
+        return assessment
+    log_end = f"entry {survivor.log.index} of term {survivor.log.term}"
     return replace(
-        found,
+        assessment,
         remediation=Remediation.BOOTSTRAP,
-        reason=f"its log ends at {reach}; no remaining member has a later entry",
-        branch=Branch(f"its data and its log, up to {reach}", None),
+        reason=f"its log ends at {log_end}; no remaining member has a later entry",
+        branch=Branch(f"its data and its log, up to {log_end}", None),
     )
 
 
-def assess_dead(entry: PeerMatch) -> Assessment:
+def assess_dead(match: PeerMatch) -> Assessment:
     """Assess a peer that has no pod, as a member that is down."""
-    found: Remedy = dead_peer(entry)
-    heard = entry.watched.contact if entry.watched is not None else None
-    silent = f"last contact {heard:.0f} s ago" if heard is not None else "no contact so far"
-    tail = entry.peer.id.rpartition("-")[2]
+    proposal: Remedy = dead_peer(match)
+    seconds = match.watched.contact if match.watched is not None else None
+    last_contact = f"last contact {seconds:.0f} s ago" if seconds is not None else "no contact so far"
+    id_suffix = match.peer.id.rpartition("-")[2]
     return Assessment(
-        member=entry.peer.id,
+        member=match.peer.id,
         role="dead peer",
         health=Health.DOWN,
-        evidence=(f"the Raft configuration names it at {entry.peer.address}", silent),
-        details={"voter": entry.peer.voter},
-        ordinal=int(tail) if tail.isdigit() else None,
-        remediation=found.remediation,
-        reason=found.reason,
+        evidence=(f"the Raft configuration names it at {match.peer.address}", last_contact),
+        details={"voter": match.peer.voter},
+        ordinal=int(id_suffix) if id_suffix.isdigit() else None,
+        remediation=proposal.remediation,
+        reason=proposal.reason,
     )
 
 
-def _role(member: MemberEvidence, entry: PeerMatch | None, leader: MemberEvidence | None) -> str:
+def _role(member: MemberEvidence, peer_match: PeerMatch | None, leader: MemberEvidence | None) -> str:
+    """Return the member's role as triage shows it. `leader` is the proven leader, if there is one."""
     status = status_of(member)
     if status is None:
         return "unknown"
@@ -90,18 +102,19 @@ def _role(member: MemberEvidence, entry: PeerMatch | None, leader: MemberEvidenc
         return "leader"
     if status.active:
         return "claims to lead"
-    return "non-voter" if entry is not None and not entry.peer.voter else "standby"
+    return "non-voter" if peer_match is not None and not peer_match.peer.voter else "standby"
 
 
-def _pod_words(pod: Reading[PodFacts]) -> list[str]:
+def _describe_pod(pod: Reading[PodFacts]) -> list[str]:
+    """Describe the state of the pod, as lines of evidence."""
     match pod:
         case Known(facts):
             state = "runs" if facts.running else "does not run"
             reason = f" ({facts.reason})" if facts.reason else ""
-            words = [
+            lines = [
                 f"pod {facts.phase}, its container {state}{reason}, {counted(facts.restarts, 'restart')}"
             ]
-            return [*words, "the pod is being deleted"] if facts.terminating else words
+            return [*lines, "the pod is being deleted"] if facts.terminating else lines
         case Absent(proof):
             return [proof]
         case Unread():
@@ -110,83 +123,102 @@ def _pod_words(pod: Reading[PodFacts]) -> list[str]:
 
 def _health(
     member: MemberEvidence,
-    entry: PeerMatch | None,
+    peer_match: PeerMatch | None,
     leader: MemberEvidence | None,
     *,
-    known: bool,
+    peers_known: bool,
     lag_entries: int,
 ) -> Judgement:
+    """Judge a member's health by its pod, and by its server if the pod runs."""
     match member.pod:
         case Absent():
-            return Health.DOWN, (), ()
+            return Judgement(Health.DOWN)
         case Known(facts) if not facts.alive:
-            return Health.DOWN, (), ()
+            return Judgement(Health.DOWN)
         case Unread(reason):
-            return Health.UNDETERMINABLE, (), (reason,)
+            return Judgement(Health.UNDETERMINABLE, missing=(reason,))
         case Known():
-            return _server_health(member, entry, leader, known=known, lag_entries=lag_entries)
+            return _server_health(
+                member, peer_match, leader, peers_known=peers_known, lag_entries=lag_entries
+            )
 
 
 def _server_health(
     member: MemberEvidence,
-    entry: PeerMatch | None,
+    peer_match: PeerMatch | None,
     leader: MemberEvidence | None,
     *,
-    known: bool,
+    peers_known: bool,
     lag_entries: int,
 ) -> Judgement:
+    """Judge the health of a running server. An empty or sealed server counts as down."""
     match member.status:
         case Absent(reason) | Unread(reason):
-            return Health.UNDETERMINABLE, (), (reason,)
+            return Judgement(Health.UNDETERMINABLE, missing=(reason,))
         case Known(status) if not status.initialized:
-            return Health.DOWN, ("it is not initialized: it has no data and has joined no cluster",), ()
+            return Judgement(
+                Health.DOWN, ("it is not initialized: it has no data and has joined no cluster",)
+            )
         case Known(status) if status.sealed:
-            return Health.DOWN, (f"it is sealed ({_seal_words(status)})",), ()
+            return Judgement(Health.DOWN, (f"it is sealed ({_describe_seal(status)})",))
         case Known(status):
-            return _unsealed(member, status, entry, leader, known=known, lag_entries=lag_entries)
+            return _unsealed_health(
+                member, status, peer_match, leader, peers_known=peers_known, lag_entries=lag_entries
+            )
 
 
-def _seal_words(status: Status) -> str:
+def _describe_seal(status: Status) -> str:
     return f"{status.seal}, {status.threshold} of {status.shares} keys"
 
 
-def _unsealed(
+def _unsealed_health(
     member: MemberEvidence,
     status: Status,
-    entry: PeerMatch | None,
+    peer_match: PeerMatch | None,
     leader: MemberEvidence | None,
     *,
-    known: bool,
+    peers_known: bool,
     lag_entries: int,
 ) -> Judgement:
-    words: tuple[str, ...] = (f"unsealed, version {status.version}, applied entry {status.applied}",)
+    """Judge an unsealed server: it is healthy if it leads, or follows at most `lag_entries` behind."""
+    evidence: tuple[str, ...] = (f"unsealed, version {status.version}, applied entry {status.applied}",)
     if member is leader:
-        return Health.HEALTHY, (*words, "it leads"), ()
+        return Judgement(Health.HEALTHY, (*evidence, "it leads"))
     if leader is None:
-        return Health.UNDETERMINABLE, words, ("which member leads",)
-    reference = status_of(leader)
-    obstacle = _not_following(status, reference, known=known, entry=entry)
+        return Judgement(Health.UNDETERMINABLE, evidence, missing=("which member leads",))
+    leader_status = status_of(leader)
+    obstacle = _why_not_following(status, leader_status, peers_known=peers_known, peer_match=peer_match)
     if obstacle:
-        return Health.NOT_STREAMING, (*words, obstacle), ()
-    if status.applied is None or reference is None or reference.committed is None:
-        return Health.UNDETERMINABLE, words, ("its lag",)
-    lag = max(0, reference.committed - status.applied)
-    words = (*words, f"{lag} {'entry' if lag == 1 else 'entries'} behind the leader")
-    if entry is not None and not entry.peer.voter:
-        words = (*words, "it has no vote")
-    return (Health.LAGGING if lag > lag_entries else Health.HEALTHY), words, ()
+        return Judgement(Health.NOT_STREAMING, (*evidence, obstacle))
+    lag = _entries_behind(status, leader_status)
+    if lag is None:
+        return Judgement(Health.UNDETERMINABLE, evidence, missing=("its lag",))
+    evidence += (f"{lag} {'entry' if lag == 1 else 'entries'} behind the leader",)
+    if peer_match is not None and not peer_match.peer.voter:
+        evidence += ("it has no vote",)
+    health = Health.LAGGING if lag > lag_entries else Health.HEALTHY
+    return Judgement(health, evidence)
 
 
-def _not_following(status: Status, leader: Status | None, *, known: bool, entry: PeerMatch | None) -> str:
-    """Why an unsealed member does not replicate from the leader; empty when it does."""
-    if known and entry is None:
+def _entries_behind(status: Status, leader: Status | None) -> int | None:
+    """Return how many of the leader's committed entries a server has yet to apply; None if unknown."""
+    if status.applied is None or leader is None or leader.committed is None:
+        return None
+    return max(0, leader.committed - status.applied)
+
+
+def _why_not_following(
+    status: Status, leader: Status | None, *, peers_known: bool, peer_match: PeerMatch | None
+) -> str:
+    """Return why an unsealed member does not replicate from the leader, or "" if it does."""
+    if peers_known and peer_match is None:
         return "it is not a peer of the cluster"
     if leader is None or leader.leader_cluster_address != status.leader_cluster_address:
         return f"it follows {status.leader_cluster_address or 'no leader'}"
     return ""
 
 
-def _disk_words(member: MemberEvidence) -> list[str]:
+def _describe_free_space(member: MemberEvidence) -> list[str]:
     match member.volume:
         case Known(volume):
             return [f"{size(volume.free)} of {size(volume.size)} free on its volume"]
@@ -195,22 +227,20 @@ def _disk_words(member: MemberEvidence) -> list[str]:
 
 
 def _details(
-    member: MemberEvidence, entry: PeerMatch | None, leader: MemberEvidence | None
+    member: MemberEvidence, peer_match: PeerMatch | None, leader: MemberEvidence | None
 ) -> dict[str, Any]:
-    """JSON: Raft indexes, and bytes for the volume. Null where unknown."""
-    status, reference = status_of(member), status_of(leader)
+    """Build the JSON details of a member's assessment. A value that is unknown is null."""
+    status = status_of(member)
     volume = member.volume.value if isinstance(member.volume, Known) else None
     details: dict[str, Any] = {
         "running": member.pod.value.running if isinstance(member.pod, Known) else None,
-        "voter": entry.peer.voter if entry is not None else None,
+        "voter": peer_match.peer.voter if peer_match is not None else None,
         "volumeBytes": volume.size if volume else None,
         "volumeFreeBytes": volume.free if volume else None,
     }
     if status is None:
         return details
-    lag = None
-    if reference is not None and reference.committed is not None and status.applied is not None:
-        lag = max(0, reference.committed - status.applied)
+    lag = _entries_behind(status, status_of(leader))
     return details | {
         "sealed": status.sealed,
         "initialized": status.initialized,
@@ -219,5 +249,7 @@ def _details(
         "committedIndex": status.committed,
         "appliedIndex": status.applied,
         "lagEntries": lag,
-        "autopilotHealthy": entry.watched.healthy if entry is not None and entry.watched else None,
+        "autopilotHealthy": peer_match.watched.healthy
+        if peer_match is not None and peer_match.watched
+        else None,
     }

@@ -23,35 +23,40 @@ class Remedy:
     branch: Branch | None = None
 
 
-_WELL = Remedy(Remediation.NONE, "")
-_UNKNOWN = Branch("its data could not be compared with the leader's", None)
+_NO_REMEDY_NEEDED = Remedy(Remediation.NONE, "")
+_UNKNOWN_DATA = Branch("its data could not be compared with the leader's", None)
 
 
 def remedy(
-    member: MemberEvidence, entry: PeerMatch | None, leader: MemberEvidence | None, health: Health
+    member: MemberEvidence, peer_match: PeerMatch | None, leader: MemberEvidence | None, health: Health
 ) -> Remedy:
-    """The least invasive remedy. Without a proven leader none is proposed."""
+    """Return the least invasive remedy for a member. Without a proven `leader`, none is proposed.
+
+    `peer_match` is the member's entry in the Raft configuration; None if it is not a peer.
+    """
     if leader is None:
-        return Remedy(Remediation.NONE, "", _UNKNOWN)
+        return Remedy(Remediation.NONE, "", _UNKNOWN_DATA)
     if member is leader or health is Health.HEALTHY:
-        return _WELL
+        return _NO_REMEDY_NEEDED
     match member.pod:
         case Absent():
             return _wait("its StatefulSet recreates its pod")
         case Unread():
             return _wait("its pod could not be read, so it is left alone")
         case Known(pod) if not pod.alive:
-            return _wait(f"the kubelet restarts its container{f' ({pod.reason})' if pod.reason else ''}")
+            cause = f" ({pod.reason})" if pod.reason else ""
+            return _wait(f"the kubelet restarts its container{cause}")
         case Known():
-            return _running(member, entry, health)
+            return _running_remedy(member, peer_match, health)
 
 
 def _wait(reason: str) -> Remedy:
-    """Wait: the member may recover by itself. Its data is unknown until then."""
-    return Remedy(Remediation.WAIT, reason, _UNKNOWN)
+    """Propose to wait, because the member may recover by itself. Its data is unknown until then."""
+    return Remedy(Remediation.WAIT, reason, _UNKNOWN_DATA)
 
 
-def _running(member: MemberEvidence, entry: PeerMatch | None, health: Health) -> Remedy:
+def _running_remedy(member: MemberEvidence, peer_match: PeerMatch | None, health: Health) -> Remedy:
+    """Return the remedy for an unhealthy member whose container runs: wait, unless it is unsealed."""
     status = status_of(member)
     if status is None:
         return _wait("its server could not be read, so it is left alone")
@@ -59,14 +64,18 @@ def _running(member: MemberEvidence, entry: PeerMatch | None, health: Health) ->
         return Remedy(Remediation.WAIT, "it is empty and joins when it reaches the leader (retry_join)")
     if status.sealed:
         return _wait("it has to be unsealed")
-    return _unsealed(status, entry, health)
+    return _unsealed_remedy(status, peer_match, health)
 
 
-def _unsealed(status: Status, entry: PeerMatch | None, health: Health) -> Remedy:
-    if entry is None:
-        text = f"up to entry {status.applied}, from the time it was a peer"
+def _unsealed_remedy(status: Status, peer_match: PeerMatch | None, health: Health) -> Remedy:
+    """Return the remedy for an unsealed, unhealthy server.
+
+    A server that is no longer a peer is reseeded, and a standby that does not follow is restarted.
+    """
+    if peer_match is None:
+        own_data = f"up to entry {status.applied}, from the time it was a peer"
         why = "it is not a peer of the cluster and does not rejoin by itself"
-        return Remedy(Remediation.RESEED, why, Branch(text, None))
+        return Remedy(Remediation.RESEED, why, Branch(own_data, None))
     match health:
         case Health.NOT_STREAMING if status.active:
             return Remedy(Remediation.WAIT, "it still claims to lead, so it is left alone")
@@ -79,8 +88,8 @@ def _unsealed(status: Status, entry: PeerMatch | None, health: Health) -> Remedy
 
 
 def dead_peer(match: PeerMatch) -> Remedy:
-    """Remove the dead peer from the Raft configuration. No data is overwritten."""
-    counted = "counts as a voter" if match.peer.voter else "is named as a peer"
+    """Propose to remove a dead peer from the Raft configuration. No data is overwritten."""
+    role = "counts as a voter" if match.peer.voter else "is named as a peer"
     return Remedy(
-        Remediation.RESTART, f"it {counted}, but has no pod; it is removed from the Raft configuration"
+        Remediation.RESTART, f"it {role}, but has no pod; it is removed from the Raft configuration"
     )

@@ -43,37 +43,46 @@ class Survival:
     open: tuple[Question, ...]
 
     @property
-    def short(self) -> bool:
+    def lacks_majority(self) -> bool:
         """Whether the survivors alone are too few for a majority."""
-        votes = sum(one.peer is not None and one.peer.voter for one in self.survivors)
+        votes = sum(survivor.peer is not None and survivor.peer.voter for survivor in self.survivors)
         return votes < self.voters // 2 + 1
 
     @property
     def lost(self) -> bool:
         """Whether the majority is proven to be lost for good."""
-        return self.short and not self.open
+        return self.lacks_majority and not self.open
 
     @property
-    def fit(self) -> tuple[Survivor, ...]:
-        """The survivors with the latest log that are peers of the configuration."""
-        end = self.survivors[0].log.end
-        return tuple(one for one in self.survivors if one.log.end == end and one.peer is not None)
+    def candidates(self) -> tuple[Survivor, ...]:
+        """The survivors that could bootstrap the cluster: they are peers, and have the latest log."""
+        latest_end = self.survivors[0].log.end
+        return tuple(
+            survivor
+            for survivor in self.survivors
+            if survivor.log.end == latest_end and survivor.peer is not None
+        )
 
     @property
     def text(self) -> str:
-        """The finding as a sentence."""
-        left = ", ".join(
-            f"{one.name} up to entry {one.log.index} of term {one.log.term}" for one in self.survivors
+        """A sentence that says why the majority is lost, and how far each survivor's log reaches."""
+        remaining = ", ".join(
+            f"{survivor.name} up to entry {survivor.log.index} of term {survivor.log.term}"
+            for survivor in self.survivors
         )
         return (
             f"a majority of the {counted(self.voters, 'voter')} is lost for good: {'; '.join(self.gone)};"
-            f" remaining: {left}"
+            f" remaining: {remaining}"
         )
 
 
 def survival(evidence: Evidence, questions: tuple[Question, ...]) -> Survival | None:
-    """The remaining data when no member leads. None if another question is open, or no log was read."""
-    if not questions or not {question.kind for question in questions} <= _WITHOUT_LEADER:
+    """Work out which members still have data when no member leads, and which are lost.
+
+    Returns None if there is a leader, if a question of another kind is open, if no log was read, or if the
+    latest log does not belong to a peer.
+    """
+    if not questions or any(question.kind not in _WITHOUT_LEADER for question in questions):
         return None
     logs = [
         (member, member.log.value)
@@ -82,23 +91,32 @@ def survival(evidence: Evidence, questions: tuple[Question, ...]) -> Survival | 
     ]
     if not logs:
         return None
-    newest = max(logs, key=lambda row: row[1].end)[1]
-    survivors = sorted(
-        (Survivor(member.name, log, _peer(newest, member)) for member, log in logs),
-        key=lambda one: (one.log.end, one.name),
-        reverse=True,
-    )
-    gone, unsure = [], list(_outside(evidence, newest))
-    named = {one.name for one in survivors}
-    # also one that is no peer may have data: it was removed, or has joined after this configuration
-    for member in (one for one in evidence.members if one.name not in named):
+    newest = max((log for _, log in logs), key=lambda log: log.end)
+    survivors = [Survivor(member.name, log, _peer_of(newest, member)) for member, log in logs]
+    survivors.sort(key=lambda survivor: (survivor.log.end, survivor.name), reverse=True)
+    survivor_names = {survivor.name for survivor in survivors}
+    # A member that is not a peer may have data too: it was removed, or joined after this configuration.
+    others = [member for member in evidence.members if member.name not in survivor_names]
+    gone = []
+    may_return = list(_external_peer_questions(evidence, newest))
+    for member in others:
         match _remaining_data(member):
             case Absent(proof):
                 gone.append(proof)
             case Unread(text):
-                unsure.append(Question(Uncertainty.MAY_RETURN, text, member.name))
-    found = Survival(len(newest.voters), tuple(survivors), tuple(gone), tuple(unsure))
-    return found if found.fit else None
+                may_return.append(Question(Uncertainty.MAY_RETURN, text, member.name))
+    remaining = Survival(len(newest.voters), tuple(survivors), tuple(gone), tuple(may_return))
+    return remaining if remaining.candidates else None
+
+
+def bootstrap_candidate(remaining: Survival | None, name: str) -> Survivor | None:
+    """Return the survivor `name` if it may bootstrap the cluster, otherwise None.
+
+    It may if the majority is lost for good, and it is a peer with the latest log.
+    """
+    if remaining is None or not remaining.lost:
+        return None
+    return next((survivor for survivor in remaining.candidates if survivor.name == name), None)
 
 
 def _has_data(member: MemberEvidence) -> bool:
@@ -106,11 +124,13 @@ def _has_data(member: MemberEvidence) -> bool:
     return status is not None and status.initialized
 
 
-def _peer(log: RaftLog, member: MemberEvidence) -> Peer | None:
+def _peer_of(log: RaftLog, member: MemberEvidence) -> Peer | None:
+    """Return the member's entry in the Raft configuration of `log`, or None if it is not a peer."""
     return next((peer for peer in log.peers if is_peer(peer, member)), None)
 
 
-def _outside(evidence: Evidence, newest: RaftLog) -> Iterator[Question]:
+def _external_peer_questions(evidence: Evidence, newest: RaftLog) -> Iterator[Question]:
+    """Yield a question for each peer outside the StatefulSet: it cannot be read, and may still have data."""
     for peer in newest.peers:
         if not any(is_peer(peer, member) for member in evidence.members):
             text = f"peer {peer.id} at {peer.address} is not a pod of the StatefulSet and may be healthy"
@@ -118,7 +138,10 @@ def _outside(evidence: Evidence, newest: RaftLog) -> Iterator[Question]:
 
 
 def _remaining_data(member: MemberEvidence) -> Absent | Unread:
-    """What a member that is no survivor may still have. Absent when it is proven to have no data."""
+    """Decide whether a member that is not among the survivors may still have data.
+
+    Returns Absent with the proof that it has none, or Unread with the reason why it may have some.
+    """
     match member.pod:
         case Known(pod) if pod.alive:
             status = status_of(member)
@@ -133,19 +156,20 @@ def _remaining_data(member: MemberEvidence) -> Absent | Unread:
 
 
 def _data_on_volume(member: MemberEvidence) -> Absent | Unread:
+    """Return Absent if a stopped member has no bound PVC and so no data; otherwise Unread with the reason."""
     match member.claim:
         case Absent(proof):
             return Absent(f"{member.name} does not run, and {proof}")
         case Known(volume):
-            left = f"{member.name} does not run, but its data still exists (volume {volume})"
-            more = (
+            state = f"{member.name} does not run, but its data still exists (volume {volume})"
+            advice = (
                 "it may have the latest data: start it again; it counts as lost only without its volume claim"
             )
-            return Unread(f"{left}; {more}")
+            return Unread(f"{state}; {advice}")
         case Unread(reason):
             return Unread(
                 f"{member.name} does not run, and whether its data still exists is unknown ({reason})"
             )
 
 
-__all__ = ["Survival", "Survivor", "survival"]
+__all__ = ["Survival", "Survivor", "bootstrap_candidate", "survival"]

@@ -71,13 +71,19 @@ class PeerMatch:
 
 
 def status_of(member: MemberEvidence | None) -> Status | None:
-    """A member's status, if it was read."""
+    """Return the member's server status, or None if there is no member or its status was not read."""
     return member.status.value if member is not None and isinstance(member.status, Known) else None
 
 
 def raft_of(member: MemberEvidence | None) -> Raft | None:
-    """The Raft configuration that a member reports, if it was read."""
+    """Return the Raft configuration that the member reports, or None if it was not read."""
     return member.raft.value if member is not None and isinstance(member.raft, Known) else None
+
+
+def claims_to_lead(member: MemberEvidence) -> bool:
+    """Whether the member's own status says that it leads. It may say so after it has lost its majority."""
+    status = status_of(member)
+    return status is not None and status.active
 
 
 def leads(member: MemberEvidence) -> bool:
@@ -90,7 +96,9 @@ def is_peer(peer: Peer, member: MemberEvidence) -> bool:
     """Whether a peer of the configuration is this member: by id, host name or IP address."""
     host = peer.address.rsplit(":", 1)[0].strip("[]")
     address = member.pod.value.address if isinstance(member.pod, Known) else ""
-    return peer.id == member.name or host.split(".")[0] == member.name or (bool(address) and host == address)
+    has_same_name = member.name in {peer.id, host.split(".")[0]}
+    has_same_address = bool(address) and host == address
+    return has_same_name or has_same_address
 
 
 def lacks_token(evidence: Evidence) -> bool:

@@ -20,7 +20,7 @@ from hasteward import (
     Unread,
     attempt,
 )
-from hasteward_vault.analyse.verdict import leads
+from hasteward_vault.analyse.verdict import claims_to_lead, leads
 from hasteward_vault.collect.ask import ask
 from hasteward_vault.collect.files import with_files
 from hasteward_vault.collect.token import Access, access
@@ -67,26 +67,24 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
 
     Raises InvalidInput if the cluster does not exist.
     """
-    found = read_set(context, cluster)
-    pods = attempt("the list of pods", lambda: _pods(context, cluster, found))
-    names = [f"{found.name}-{number}" for number in range(found.replicas)]
+    stateful_set = read_set(context, cluster)
+    pods = attempt("the list of pods", lambda: _list_pods(context, cluster, stateful_set))
+    names = [f"{stateful_set.name}-{number}" for number in range(stateful_set.replicas)]
     if isinstance(pods, Known):
         names += sorted(set(pods.value) - set(names), key=ordinal_of)
-    members = tuple(_member(context, cluster, found, name, pods) for name in names)
+    members = tuple(_read_member(context, cluster, stateful_set, name, pods) for name in names)
     inventory = Known(len(pods.value), pods.source) if isinstance(pods, Known) else pods
-    evidence = Evidence(found, inventory, members)
-    return with_files(context, cluster, evidence) if _no_leader(members) else evidence
+    evidence = Evidence(stateful_set, inventory, members)
+    if any(_may_lead(member) for member in members):
+        return evidence
+    return with_files(context, cluster, evidence)
 
 
-def _no_leader(members: tuple[MemberEvidence, ...]) -> bool:
-    """Whether no member that answered leads. A claimant whose Raft configuration is unread may lead."""
-    return all(
-        (isinstance(member.raft, Known) and not leads(member)) or not _claims(member) for member in members
-    )
-
-
-def _claims(member: MemberEvidence) -> bool:
-    return isinstance(member.status, Known) and member.status.value.active
+def _may_lead(member: MemberEvidence) -> bool:
+    """Whether the member claims to lead, and its Raft configuration agrees or could not be read."""
+    if not claims_to_lead(member):
+        return False
+    return not isinstance(member.raft, Known) or leads(member)
 
 
 def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
@@ -94,11 +92,13 @@ def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
     sets = context.kubernetes.list(STATEFUL_SETS, cluster.namespace)
     body = choose_set(sets, cluster.name)
     if body is None:
-        ours = ", ".join(name_of(row) for row in sets if looks_like_ours(row))
+        existing = ", ".join(name_of(candidate) for candidate in sets if looks_like_ours(candidate))
         raise InvalidInput(
             f"there is no StatefulSet {cluster.namespace}/{cluster.name}, nor exactly one"
             f" with the label {LABEL_INSTANCE}={cluster.name}",
-            hint=f"give an existing one: {ours}" if ours else f"kubectl get sts -n {cluster.namespace}",
+            hint=f"give an existing one: {existing}"
+            if existing
+            else f"kubectl get sts -n {cluster.namespace}",
             code="cluster.not_found",
         )
     try:
@@ -110,33 +110,37 @@ def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
         ) from error
 
 
-def _pods(context: EngineContext, cluster: ClusterRef, found: SetFacts) -> dict[str, Mapping[str, Any]]:
-    labels = ",".join(f"{key}={value}" for key, value in found.selector.items())
-    rows = {name_of(row): row for row in context.kubernetes.list(PODS, cluster.namespace, labels=labels)}
-    prefix = f"{found.name}-"
-    return {name: row for name, row in rows.items() if name.startswith(prefix) and _has_ordinal(name)}
+def _list_pods(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts
+) -> dict[str, Mapping[str, Any]]:
+    """Return the pods of the StatefulSet by name: they match its selector and are named like its members."""
+    labels = ",".join(f"{key}={value}" for key, value in stateful_set.selector.items())
+    pods = {name_of(pod): pod for pod in context.kubernetes.list(PODS, cluster.namespace, labels=labels)}
+    prefix = f"{stateful_set.name}-"
+    return {name: pod for name, pod in pods.items() if name.startswith(prefix) and _has_ordinal(name)}
 
 
 def _has_ordinal(name: str) -> bool:
     return name.rpartition("-")[2].isdigit()
 
 
-def _member(
+def _read_member(
     context: EngineContext,
     cluster: ClusterRef,
-    found: SetFacts,
+    stateful_set: SetFacts,
     name: str,
     pods: Reading[dict[str, Mapping[str, Any]]],
 ) -> MemberEvidence:
-    pod = _pod(found, name, pods)
+    """Collect one member's evidence. Its Raft configuration is read only if it claims to lead."""
+    pod = _find_pod(stateful_set, name, pods)
     if not isinstance(pod, Known) or not pod.value.alive:
-        reason = pod if isinstance(pod, Unread) else Unread(f"{name}: its container does not run")
-        return MemberEvidence(name, ordinal_of(name), pod, reason, reason, reason)
-    status, volume, kept = _server(context, cluster, found, name, pod.value)
+        unread = pod if isinstance(pod, Unread) else Unread(f"{name}: its container does not run")
+        return MemberEvidence(name, ordinal_of(name), pod, status=unread, volume=unread, raft=unread)
+    status, volume, kept = _read_server(context, cluster, stateful_set, name, pod.value)
     raft: Reading[Raft] = Absent(f"{name} does not claim to lead, so its Raft configuration was not read")
     match status:
-        case Known(said) if said.active and not said.sealed:
-            raft = read_raft(context, cluster, found, name)
+        case Known(server) if server.active and not server.sealed:
+            raft = read_raft(context, cluster, stateful_set, name)
         case Known():
             pass
         case Absent(why) | Unread(why):
@@ -144,36 +148,44 @@ def _member(
     return MemberEvidence(name, ordinal_of(name), pod, status, volume, raft, kept)
 
 
-def _server(
-    context: EngineContext, cluster: ClusterRef, found: SetFacts, name: str, pod: PodFacts
+def _read_server(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, name: str, pod: PodFacts
 ) -> tuple[Reading[Status], Reading[Volume], tuple[str, ...]]:
-    """A server's status, its volume, and the files that restores kept there."""
-    match attempt(f"status of {name}", lambda: _local(context, cluster, found, name, pod)):
+    """Read a server's status, the space on its volume, and the files that restores have kept there."""
+    match attempt(
+        f"status of {name}", lambda: _query_local_server(context, cluster, stateful_set, name, pod)
+    ):
         case Known(parts):
-            return (
-                attempt(f"status of {name}", lambda: parse_status(document(parts["status"]))),
-                attempt(f"df in {name}", lambda: parse_volume(parts["disk"])),
-                parse_kept(parts["kept"]) if "kept" in parts else (),
-            )
+            status = attempt(f"status of {name}", lambda: parse_status(document(parts["status"])))
+            volume = attempt(f"df in {name}", lambda: parse_volume(parts["disk"]))
+            kept_files = parse_kept(parts["kept"]) if "kept" in parts else ()
+            return status, volume, kept_files
         case Unread() as unread:
             return unread, unread, ()
 
 
-def _pod(found: SetFacts, name: str, pods: Reading[dict[str, Mapping[str, Any]]]) -> Reading[PodFacts]:
+def _find_pod(
+    stateful_set: SetFacts, name: str, pods: Reading[dict[str, Mapping[str, Any]]]
+) -> Reading[PodFacts]:
+    """Find the pod `name` in the list of pods and parse it. It is Absent only if the list was read."""
     match pods:
         case Known(rows):
             if name not in rows:
                 return Absent(f"there is no pod {name}")
-            return attempt(f"pod {name}", lambda: parse_pod(rows[name], found.container))
+            return attempt(f"pod {name}", lambda: parse_pod(rows[name], stateful_set.container))
         case Absent(why) | Unread(why):
             return Unread(why)
 
 
-def _local(
-    context: EngineContext, cluster: ClusterRef, found: SetFacts, name: str, pod: PodFacts
+def _query_local_server(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, name: str, pod: PodFacts
 ) -> Mapping[str, Answer]:
-    """The server's answers. Raises ValueError if BAO_ADDR or VAULT_ADDR may be another server's."""
-    parts = ask(context, pod_of(cluster, name, found.container), STATUS, found.data)
+    """Run the status script in a member's container, and return its answers by name.
+
+    Raises ValueError if BAO_ADDR or VAULT_ADDR may point to another server, whose status would be mistaken
+    for this member's.
+    """
+    parts = ask(context, pod_of(cluster, name, stateful_set.container), STATUS, stateful_set.data)
     address = parts["address"].text
     host = host_of(address)
     if host not in _LOOPBACK and host != pod.address and host.split(".", maxsplit=1)[0] != name:
@@ -181,40 +193,53 @@ def _local(
     return parts
 
 
-def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name: str) -> Reading[Raft]:
-    """Read the Raft configuration from a server that claims to lead. Needs a token."""
-    source, pod = f"the Raft configuration of {name}", pod_of(cluster, name, found.container)
+def read_raft(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, name: str
+) -> Reading[Raft]:
+    """Read the Raft configuration from a server that claims to lead, and renew the token if that is due.
+
+    Returns InvalidToken if the server does not know the token, Forbidden if the token only lacks the
+    permission, and Unread for any other failure.
+    """
+    source = f"the Raft configuration of {name}"
+    pod = pod_of(cluster, name, stateful_set.container)
     parts: Mapping[str, Answer] = {}
     try:
-        allowed = access(context, cluster)
-        parts = ask(context, pod, RAFT, access=allowed)
+        token_access = access(context, cluster)
+        parts = ask(context, pod, RAFT, access=token_access)
         peers = parse_peers(document(parts["peers"]))
     except HastewardError as error:
         return Unread(f"{source}: {error.message}")
     except (ValueError, KeyError, TypeError) as error:
         if _DENIED not in str(error):
             return Unread(f"{source}: {error}")
-        if allowed.lasting and "token" in parts and _DENIED in parts["token"].text:
-            why = f"the token has expired, was revoked, or has no policy ({allowed.source})"
+        if token_access.lasting and "token" in parts and _DENIED in parts["token"].text:
+            why = f"the token has expired, was revoked, or has no policy ({token_access.source})"
             return InvalidToken(f"{source}: {error}: {why}")
         return Forbidden(f"{source}: {error}")
-    watched = attempt(f"autopilot of {name}", lambda: parse_watched(document(parts["autopilot"])))
-    term = attempt(f"sys/key-status of {name}", lambda: parse_key_term(document(parts["keys"])))
-    token = _renewed(context, pod, allowed, parts) if allowed.lasting else NO_LIFETIME
-    return Known(Raft(peers, watched, term, token), source)
+    autopilot = attempt(f"autopilot of {name}", lambda: parse_watched(document(parts["autopilot"])))
+    key_term = attempt(f"sys/key-status of {name}", lambda: parse_key_term(document(parts["keys"])))
+    lifetime = _renew_if_due(context, pod, token_access, parts) if token_access.lasting else NO_LIFETIME
+    return Known(Raft(peers, autopilot, key_term, lifetime), source)
 
 
-def _renewed(
-    context: EngineContext, pod: PodRef, allowed: Access, parts: Mapping[str, Answer]
+def _renew_if_due(
+    context: EngineContext, pod: PodRef, token_access: Access, parts: Mapping[str, Answer]
 ) -> Reading[Lifetime]:
-    """Every command reads the Raft configuration first, so the token is renewed here."""
-    token = attempt("its lookup", lambda: parse_lifetime(parts["token"]))
-    if isinstance(token, Known) and token.value.due:
-        seconds = str(token.value.full)
-        return attempt(
-            "its renewal", lambda: parse_lifetime(ask(context, pod, RENEW, seconds, access=allowed)["token"])
-        )
-    return token
+    """Renew the token if its lookup in `parts` shows that this is due, and return its lifetime.
+
+    This is part of reading the Raft configuration, because every command does that first.
+    """
+    lifetime = attempt("its lookup", lambda: parse_lifetime(parts["token"]))
+    if not isinstance(lifetime, Known) or not lifetime.value.due:
+        return lifetime
+    seconds = str(lifetime.value.full)
+
+    def renew() -> Lifetime:
+        answers = ask(context, pod, RENEW, seconds, access=token_access)
+        return parse_lifetime(answers["token"])
+
+    return attempt("its renewal", renew)
 
 
 __all__ = ["collect", "read_raft", "read_set"]

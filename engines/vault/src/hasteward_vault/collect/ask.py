@@ -17,22 +17,26 @@ from hasteward_vault.collect.token import Access
 
 
 def script(text: str, *arguments: str) -> list[str]:
-    """The command that runs a script. `LC_ALL=C` makes its output independent of the locale."""
+    """Return the command line that runs a script. `LC_ALL=C` makes its output independent of the locale."""
     return ["env", "LC_ALL=C", "sh", "-c", text, "sh", *arguments]
 
 
 def ask(
     context: EngineContext, pod: PodRef, text: str, *arguments: str, access: Access | None = None
 ) -> Mapping[str, Answer]:
-    """Run a script that answers in parts. Raises RunFailed if it fails."""
-    token = access.arguments if access else ()
+    """Run the script `text` in the pod, and return the parts of its output by name.
+
+    Each part begins with a line like ``@@ status 0``. `access` is for scripts that need the token. Raises
+    RunFailed if the script fails.
+    """
+    token_arguments = access.arguments if access else ()
     answer = capture(
         short(context),
         pod,
-        script(text, *token, *arguments),
+        script(text, *token_arguments, *arguments),
         feed=access.feed if access else "",
     )
     if answer.exit_status != 0:
-        said = " ".join(answer.stderr.split()) or f"exit status {answer.exit_status}"
-        raise RunFailed(f"{pod.name} could not be queried: {said}", code="vault.ask")
+        message = " ".join(answer.stderr.split()) or f"exit status {answer.exit_status}"
+        raise RunFailed(f"{pod.name} could not be queried: {message}", code="vault.ask")
     return split_answers(answer.stdout.decode("utf-8", "replace"))

@@ -16,28 +16,36 @@ _NO_LEADER = "not checked: no member is proven to lead"
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-    """Check them on the leader, which serves backups and restores."""
+    """Check the token and the temporary folder on the leader, which serves backups and restores."""
     evidence = collect(context, cluster)
     leader = analyse(evidence).leader
     pod = pod_of(cluster, leader, evidence.stateful_set.container) if leader else None
     if evidence.invalid_token and not leader:
-        return Check("token", evidence.invalid_token, Verdict.PROBLEM, NEW_TOKEN), _temporary(context, pod)
+        return Check("token", evidence.invalid_token, Verdict.PROBLEM, NEW_TOKEN), _check_temporary_folder(
+            context, pod
+        )
     raft = raft_of(evidence.member(leader))
-    end = expiry(raft.token) if raft else None
-    return _token(context, cluster, pod), *([end] if end else []), _temporary(context, pod)
+    expiry_warning = expiry(raft.token) if raft else None
+    results = [_check_token(context, cluster, pod)]
+    if expiry_warning:
+        results.append(expiry_warning)
+    results.append(_check_temporary_folder(context, pod))
+    return tuple(results)
 
 
-def _token(context: EngineContext, cluster: ClusterRef, pod: PodRef | None) -> Check:
+def _check_token(context: EngineContext, cluster: ClusterRef, pod: PodRef | None) -> Check:
+    """Check that the token can be read and permits snapshots. `pod` is the leader; None if there is none."""
     try:
         token = access(context, cluster)
         if pod is None:
             return Check("token", _NO_LEADER, Verdict.SKIPPED)
-        return allowed(str(token.source), ask(context, pod, CAPABILITIES, access=token)["snapshot"])
+        capabilities = ask(context, pod, CAPABILITIES, access=token)["snapshot"]
+        return allowed(str(token.source), capabilities)
     except HastewardError as error:
         return Check.failed("token", error)
 
 
-def _temporary(context: EngineContext, pod: PodRef | None) -> Check:
+def _check_temporary_folder(context: EngineContext, pod: PodRef | None) -> Check:
     """Check the server's temporary folder. The server unpacks a snapshot there before it installs it."""
     if pod is None:
         return Check("temporary", _NO_LEADER, Verdict.SKIPPED)

@@ -7,7 +7,7 @@ from hasteward_vault.resources import LABEL_NAME, PRODUCTS, STATEFUL_SETS
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-    """The clusters of `namespace`, or of all namespaces for ""."""
+    """List the Vault and OpenBao clusters in `namespace`, or in all namespaces if it is empty."""
     labels = f"{LABEL_NAME} in ({','.join(PRODUCTS)})"
     return list_clusters(
         context,

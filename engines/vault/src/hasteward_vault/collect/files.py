@@ -22,7 +22,7 @@ from hasteward import (
 )
 from hasteward_vault.collect.ask import script
 from hasteward_vault.evidence import Evidence, RaftLog
-from hasteward_vault.facts.bolt import BLOCK, Blocks, Bucket, head, root
+from hasteward_vault.facts.bolt import BLOCK, Blocks, Head, head, root
 from hasteward_vault.facts.objects import name_of
 from hasteward_vault.facts.raftfiles import LOG, STORE, parse_log
 from hasteward_vault.facts.shell import BLOCKS
@@ -33,30 +33,33 @@ _CACHED_BLOCKS = 32  # blocks: two pages of the largest size
 
 
 def with_files(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Add the log of every running server, and the volume claim of every other member."""
+    """Return the evidence with the Raft log of every running server, and the PVC of every other member.
+
+    When no member leads, these show which members still have data and whose data is the latest.
+    """
     claims: Reading[dict[str, Json]] | None = None
     members = []
     for member in evidence.members:
         match member.pod:
             case Known(pod) if pod.alive:
                 place = pod_of(cluster, member.name, evidence.stateful_set.container)
-                read = partial(_log, context, place, evidence.stateful_set.data)
+                read = partial(_read_raft_log, context, place, evidence.stateful_set.data)
                 members.append(replace(member, log=attempt(f"the files of {member.name}", read)))
             case Known() | Absent():
                 if claims is None:
-                    claims = attempt("the list of volume claims", partial(_claims, context, cluster))
-                members.append(replace(member, claim=_claim(evidence, member.name, claims)))
+                    claims = attempt("the list of volume claims", partial(_list_pvcs, context, cluster))
+                members.append(replace(member, claim=_bound_volume(evidence, member.name, claims)))
             case Unread(why):
                 members.append(replace(member, claim=Unread(why)))
     return replace(evidence, members=tuple(members))
 
 
-def _claims(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
-    return {name_of(row): row for row in context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)}
+def _list_pvcs(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
+    return {name_of(pvc): pvc for pvc in context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)}
 
 
-def _claim(evidence: Evidence, member: str, claims: Reading[dict[str, Json]]) -> Reading[str]:
-    """The volume that a member's claim is bound to. Absent if there is no claim, or it was never bound."""
+def _bound_volume(evidence: Evidence, member: str, claims: Reading[dict[str, Json]]) -> Reading[str]:
+    """Return the volume that a member's PVC is bound to; Absent if there is no PVC, or it was never bound."""
     if not evidence.stateful_set.claim:
         return Unread("its StatefulSet has no volume claim template for its data")
     name = f"{evidence.stateful_set.claim}-{member}"
@@ -70,37 +73,44 @@ def _claim(evidence: Evidence, member: str, claims: Reading[dict[str, Json]]) ->
             return Unread(why)
 
 
-def _log(context: EngineContext, pod: PodRef, folder: str) -> RaftLog:
-    """Read both files of a running server. Raises RunFailed if the server keeps writing to them."""
+def _read_raft_log(context: EngineContext, pod: PodRef, folder: str) -> RaftLog:
+    """Read the peers and the end of the Raft log from the two BoltDB files of a running server.
+
+    The result is consistent only if neither file was written meanwhile, so otherwise they are read again.
+    Raises RunFailed if the server keeps writing to them.
+    """
+    read_store = partial(_read_blocks, context, pod, f"{folder}/{STORE}")
+    read_log = partial(_read_blocks, context, pod, f"{folder}/{LOG}")
     for _ in range(_TRIES):
-        store, log = (partial(_blocks, context, pod, f"{folder}/{name}") for name in (STORE, LOG))
-        (before_store, of_store), (before_log, of_log) = root(_cached(store)), root(_cached(log))
-        found = parse_log(of_store, of_log)
-        if (
-            head(store(0, _head_blocks(of_store))) == before_store
-            and head(log(0, _head_blocks(of_log))) == before_log
-        ):
-            return found
+        store_meta, store_root = root(_cached(read_store))
+        log_meta, log_root = root(_cached(read_log))
+        raft_log = parse_log(store_root, log_root)
+        if _is_unchanged(read_store, store_meta) and _is_unchanged(read_log, log_meta):
+            return raft_log
     raise RunFailed(f"the Raft files of {pod.name} changed while they were read", code="vault.files")
 
 
 def _cached(blocks: Blocks) -> Blocks:
-    """A reader that caches the beginning of the file, where most of the needed pages are."""
-    begin = blocks(0, _CACHED_BLOCKS)
+    """Return a reader that caches the beginning of the file, where most of the needed pages are."""
+    cache = blocks(0, _CACHED_BLOCKS)
 
-    def within(first: int, count: int) -> bytes:
+    def read(first: int, count: int) -> bytes:
         end = (first + count) * BLOCK
-        return begin[first * BLOCK : end] if end <= len(begin) or first == 0 else blocks(first, count)
+        if end <= len(cache) or first == 0:
+            return cache[first * BLOCK : end]
+        return blocks(first, count)
 
-    return within
-
-
-def _head_blocks(bucket: Bucket) -> int:
-    """The number of blocks of the first two pages."""
-    return 2 * bucket.page_size // BLOCK
+    return read
 
 
-def _blocks(context: EngineContext, pod: PodRef, path: str, first: int, count: int) -> bytes:
+def _is_unchanged(blocks: Blocks, meta_before: Head) -> bool:
+    """Read a BoltDB file's two meta pages again, and return whether `meta_before` is still the newest."""
+    meta_pages = blocks(0, 2 * meta_before.page_size // BLOCK)
+    return head(meta_pages) == meta_before
+
+
+def _read_blocks(context: EngineContext, pod: PodRef, path: str, first: int, count: int) -> bytes:
+    """Read `count` blocks of a file in the pod, beginning with block number `first`."""
     answer = capture(short(context), pod, script(BLOCKS, path, str(first), str(count)))
     if answer.exit_status != 0:
         raise RunFailed(f"{path} on {pod.name}: {' '.join(answer.stderr.split())}", code="vault.files")

@@ -47,7 +47,7 @@ class Spool:
             yield chunk
 
     def read_ahead(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
-        """Fetch now as many of `chunks` as there is room for, and return all their bytes."""
+        """Fetch as many `chunks` now as there is room for, and return an iterator over these and the rest."""
         for chunk in chunks:
             if not self.add(chunk):
                 return chain(self.drain(), [chunk], chunks)
@@ -56,7 +56,10 @@ class Spool:
 
 @contextlib.contextmanager
 def temporary_spool() -> Iterator[Spool]:
-    """A spool that takes at most half of the free space in TMPDIR, which restic needs too."""
+    """Provide a spool that takes at most half of the free space in TMPDIR, which restic needs too.
+
+    If no temporary file can be made, the spool has no room, so that everything is streamed.
+    """
     with contextlib.ExitStack() as stack:
         try:
             file = stack.enter_context(tempfile.TemporaryFile(buffering=0))

@@ -33,12 +33,17 @@ class Access:
 
     @property
     def lasting(self) -> bool:
-        """Whether the same token is used again, so that it has to be renewed."""
+        """Whether the token outlives the command and so must be renewed; that of a Kubernetes login does
+        not.
+        """
         return self.source.origin is not Origin.KUBERNETES
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """The first arguments of a script whose standard input carries no data."""
+        """The first arguments of a script, which tell it where to get the token.
+
+        ``given 0`` means from standard input, so they suit only a script that reads no data there.
+        """
         match self.source.origin:
             case Origin.SECRET | Origin.FILE:
                 return ("given", "0")
@@ -49,25 +54,32 @@ class Access:
 
     @property
     def arguments_beside_data(self) -> tuple[str, ...]:
-        """The first arguments of a script that reads data from its standard input."""
+        """Like `arguments`, for a script that reads data from standard input.
+
+        A token that we send then arrives on another file descriptor.
+        """
         if self.arguments[0] == "given":
             return ("given", FED_DESCRIPTOR.removeprefix("/dev/fd/"))
         return self.arguments
 
 
 def access(context: EngineContext, cluster: ClusterRef) -> Access:
-    """The token from the configured source. Raises a HastewardError that names what is missing."""
+    """Return how scripts get the token, according to ``--token-from``.
+
+    A token in a Secret or a local file is read now. Raises a HastewardError that names what is missing.
+    """
     source = parse_source(str(context.options.get("token_from") or DEFAULT))
     match source.origin:
         case Origin.SECRET:
-            return Access(source, _checked(_from_secret(context, cluster, source), source))
+            return Access(source, _validated_token(_from_secret(context, cluster, source), source))
         case Origin.FILE:
-            return Access(source, _checked(_from_file(source), source))
+            return Access(source, _validated_token(_from_file(source), source))
         case Origin.POD | Origin.KUBERNETES:
             return Access(source)
 
 
 def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSource) -> str:
+    """Read the token from a Secret in the cluster's namespace."""
     try:
         body = context.kubernetes.get(SECRETS, cluster.namespace, source.name)
     except ApiNotFound as error:
@@ -95,6 +107,7 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
 
 
 def _from_file(source: TokenSource) -> str:
+    """Read the token from a file on the machine that runs hasteward."""
     try:
         return read_small(Path(source.name).expanduser()).decode()
     except (OSError, UnicodeDecodeError) as error:
@@ -104,7 +117,8 @@ def _from_file(source: TokenSource) -> str:
         ) from None
 
 
-def _checked(text: str, source: TokenSource) -> str:
+def _validated_token(text: str, source: TokenSource) -> str:
+    """Return the stripped token. Raises InvalidInput unless it is a single word of printable ASCII."""
     token = text.strip()
     if not token.isascii() or not token.isprintable() or not token or " " in token:
         raise InvalidInput(

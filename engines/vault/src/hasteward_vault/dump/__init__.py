@@ -7,7 +7,7 @@ index is not older than what the leader had applied before, and that the same me
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward import (
     Algorithm,
@@ -46,7 +46,17 @@ _END_MARKER = bytes(512)
 _SECTION = "raft"
 
 
-class _Checked:
+class _ChosenMember(NamedTuple):
+    """The member to take the snapshot from."""
+
+    member: MemberEvidence
+    #: the reason for the choice, as the plan shows it
+    why: str
+    #: why the member may lack the latest data; "" for the proven leader
+    doubt: str = ""
+
+
+class _CheckingSink:
     """A sink that also feeds the archive check, and holds the bytes in `spool` until `flush`."""
 
     def __init__(self, sink: DumpSink, archive: Archive, spool: Spool) -> None:
@@ -56,9 +66,11 @@ class _Checked:
 
     @property
     def position(self) -> int:
+        """The number of bytes written so far, including those that are still in the spool."""
         return self._sink.position + self._spool.length
 
     def write(self, data: bytes | memoryview) -> None:
+        """Check the bytes and spool them. Once the spool is full, everything goes straight to the sink."""
         with unproven_if_damaged("the Raft snapshot"):
             self._archive.feed(data)
         if not self._spool.add(data):
@@ -66,6 +78,7 @@ class _Checked:
             self._sink.write(data)
 
     def flush(self) -> None:
+        """Pass the spooled bytes on to the sink."""
         for chunk in self._spool.drain():
             self._sink.write(chunk)
 
@@ -74,13 +87,11 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     """Choose the member, show the plan, and stream the snapshot into `sink`."""
     evidence = collect(context, cluster)
     analysis = analyse(evidence)
-    member, why, doubt = _choose(cluster, evidence, analysis, options.instance)
+    member, why, doubt = _choose_member(cluster, evidence, analysis, options.instance)
     status = status_of(member)
-    assert status is not None  # noqa: S101  chosen by it; for the type checker
-    allowed = access(context, cluster)
-    # an agent replaces the short-lived token in a pod
-    if allowed.source.origin is not Origin.POD and (raft := raft_of(member)) and (end := expiry(raft.token)):
-        context.reporter.emit(Warned("token.expiry", f"{end.what}; {end.remedy}"))
+    assert status is not None  # noqa: S101  only a member with a status is chosen
+    token_access = access(context, cluster)
+    _warn_of_token_expiry(context, member, token_access)
     plan = dump_plan(cluster, member=member.name, why=why, index=status.applied, doubt=doubt)
     if not context.approve(plan):
         return DumpProof(member.name, status.version, (), planned_only=True)
@@ -88,9 +99,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     end_orphans(context, pod)
     archive = Archive()
     with temporary_spool() as spool:
-        checked = _Checked(sink, archive, spool)
-        writer = SectionWriter(context, checked, Algorithm.SHA256)
-        _stream(writer, pod, allowed, invalid=bool(evidence.invalid_token))
+        checking_sink = _CheckingSink(sink, archive, spool)
+        writer = SectionWriter(context, checking_sink, Algorithm.SHA256)
+        _stream_snapshot(writer, pod, token_access, is_token_invalid=bool(evidence.invalid_token))
         with unproven_if_damaged(f"the Raft snapshot of {pod}"):
             meta = archive.conclude()
         if status.applied is not None and meta.index < status.applied:
@@ -100,8 +111,8 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
                 code="proof.stale",
             )
         if not doubt:
-            _still_leads(context, cluster, member)
-        checked.flush()
+            _require_same_leadership(context, cluster, member)
+        checking_sink.flush()
     if doubt:
         text = f"{member.name} may lack recent data: {doubt}"
         context.reporter.emit(Gap("dump.not_proven_newest", text, hint=f"hasteward triage {cluster.flags}"))
@@ -109,32 +120,49 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     return DumpProof(member.name, status.version, writer.sections, catalog)
 
 
-def _stream(writer: SectionWriter, pod: PodRef, allowed: Access, *, invalid: bool) -> None:
+def _warn_of_token_expiry(context: EngineContext, member: MemberEvidence, token_access: Access) -> None:
+    """Warn if the token may expire before one of the next backups."""
+    if token_access.source.origin is Origin.POD:
+        return  # An agent replaces the short-lived token in a pod.
+    raft = raft_of(member)
+    warning = expiry(raft.token) if raft else None
+    if warning:
+        context.reporter.emit(Warned("token.expiry", f"{warning.what}; {warning.remedy}"))
+
+
+def _stream_snapshot(
+    writer: SectionWriter, pod: PodRef, token_access: Access, *, is_token_invalid: bool
+) -> None:
+    """Stream the snapshot from the pod. If the server refuses the token, the error says how to fix that."""
     try:
         writer.stream(
             _SECTION,
             "",
             pod,
-            script(SAVE, *allowed.arguments),
+            script(SAVE, *token_access.arguments),
             end_marker=_END_MARKER,
-            feed=allowed.feed,
+            feed=token_access.feed,
         )
     except RunFailed as error:
         if "permission denied" not in error.message:
             raise
         raise RunFailed(
-            f"{error.message} (the token is {allowed.source})",
+            f"{error.message} (the token is {token_access.source})",
             hint=NEW_TOKEN
-            if invalid
+            if is_token_invalid
             else "this policy allows it: hasteward get file deploy/vault/backup.hcl",
             code="token.refused",
         ) from error
 
 
-def _choose(
+def _choose_member(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, instance: int | None
-) -> tuple[MemberEvidence, str, str]:
-    """The member, the reason for the choice, and why it may lack the latest data (if requested with -i)."""
+) -> _ChosenMember:
+    """Choose the member to back up: the proven leader, or number `instance` if it was requested with -i.
+
+    A requested member must at least claim to lead, because a standby does not take a snapshot of its own
+    data.
+    """
     triage = f"hasteward triage {cluster.flags}"
     if instance is None:
         leader = evidence.member(analysis.leader)
@@ -149,38 +177,43 @@ def _choose(
                 if not analysis.has(Uncertainty.LEADER_UNREAD)
                 else "dump.leader_unread",
             )
-        return leader, "which leads", ""
-    member = next((found for found in evidence.members if found.ordinal == instance), None)
+        return _ChosenMember(leader, "which leads")
+    member = next((candidate for candidate in evidence.members if candidate.ordinal == instance), None)
     if member is None:
-        known = ", ".join(str(found.ordinal) for found in evidence.members) or "none"
+        ordinals = ", ".join(str(candidate.ordinal) for candidate in evidence.members) or "none"
         raise InvalidInput(
             f"{cluster.namespace}/{cluster.name} has no member {instance}",
-            hint=f"give the number of an existing member: {known}",
+            hint=f"give the number of an existing member: {ordinals}",
             code="member.unknown",
         )
     status = status_of(member)
     if status is None or status.sealed or not status.active:
         raise Refused(
             f"{member.name} cannot be backed up: only an active member takes a snapshot of its own data"
-            f" ({_state(member)})",
+            f" ({_why_not_active(member)})",
             hint=triage,
             code="dump.not_active",
         )
-    return member, "requested with -i", "" if member.name == analysis.leader else analysis.reason
+    doubt = "" if member.name == analysis.leader else analysis.reason
+    return _ChosenMember(member, "requested with -i", doubt)
 
 
-def _state(member: MemberEvidence) -> str:
+def _why_not_active(member: MemberEvidence) -> str:
     if isinstance(member.status, Known):
         return "it is sealed" if member.status.value.sealed else "it is a standby"
     return why_not(member.status)
 
 
-def _still_leads(context: EngineContext, cluster: ClusterRef, before: MemberEvidence) -> None:
-    """Raises Unproven unless the same member still leads."""
+def _require_same_leadership(context: EngineContext, cluster: ClusterRef, before: MemberEvidence) -> None:
+    """Raise Unproven unless the member has led without interruption since `before` was read.
+
+    A member that loses its leadership while it takes a snapshot may return outdated data.
+    """
     evidence = collect(context, cluster)
-    was, now = status_of(before), status_of(evidence.member(before.name))
+    earlier = status_of(before)
+    current = status_of(evidence.member(before.name))
     leads = analyse(evidence).leader == before.name
-    if not leads or was is None or now is None or now.active_since != was.active_since:
+    if not leads or earlier is None or current is None or current.active_since != earlier.active_since:
         raise Unproven(
             f"{before.name} lost its leadership while the snapshot was taken; the snapshot may be incomplete",
             hint="nothing was stored; run the same command again",
@@ -189,7 +222,10 @@ def _still_leads(context: EngineContext, cluster: ClusterRef, before: MemberEvid
 
 
 def _catalog(evidence: Evidence, analysis: Analysis, member: MemberEvidence, meta: Meta) -> dict[str, Any]:
-    """The identity of the cluster, compared with the live one before a restore. Holds no secret."""
+    """Build the manifest's catalog: the cluster's identity, and the snapshot's position in the Raft log.
+
+    A restore compares the identity with the live cluster's. The catalog holds no secret.
+    """
     status, raft = status_of(member), raft_of(member)
     identity: dict[str, Any] = {}
     if status is not None:

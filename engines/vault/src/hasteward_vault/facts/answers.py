@@ -11,28 +11,32 @@ from hasteward import Answer
 from hasteward_vault.evidence import Peer, Status, Volume, Watched
 
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "µs": 1e-6, "us": 1e-6, "ns": 1e-9}
+#: the column of ``ls -l`` that has the file's size, counted from 0
+LS_SIZE_COLUMN = 4
 _SPAN = re.compile(r"([0-9.]+)(h|ms|m|s|µs|us|ns)")
 
 
 def document(answer: Answer) -> Mapping[str, Any]:
-    """The JSON object in an answer. Raises ValueError with the server's error if there is none."""
+    """Return the JSON object in an answer. Raises ValueError with the server's error if there is none."""
     begin = answer.text.find("{")
     try:
-        found = json.loads(answer.text[begin:]) if begin >= 0 else None
+        body = json.loads(answer.text[begin:]) if begin >= 0 else None
     except ValueError:
-        found = None
-    if not isinstance(found, dict):
+        body = None
+    if not isinstance(body, dict):
         raise ValueError(said(answer))  # noqa: TRY004  the answer is wrong, not a caller's type
-    return found
+    return body
 
 
 def said(answer: Answer) -> str:
-    """An error message on one line: the errors the server listed, or the whole output."""
-    listed = [
-        line.strip().removeprefix("* ") for line in answer.text.splitlines() if line.strip()[:2] == "* "
-    ]
-    words = "; ".join(listed) or " ".join(answer.text.split())
-    return words or f"exit status {answer.exit_status} without a message"
+    """Return the CLI's error message on one line.
+
+    That is the errors that it lists, like ``* permission denied``, or else its whole output.
+    """
+    lines = [line.strip() for line in answer.text.splitlines()]
+    errors = [line.removeprefix("* ") for line in lines if line.startswith("* ")]
+    message = "; ".join(errors) or " ".join(answer.text.split())
+    return message or f"exit status {answer.exit_status} without a message"
 
 
 def parse_status(body: Mapping[str, Any]) -> Status:
@@ -55,6 +59,7 @@ def parse_status(body: Mapping[str, Any]) -> Status:
 
 
 def _index(body: Mapping[str, Any], name: str) -> int | None:
+    """Return the Raft index in the status field `name`; None if it is missing or 0, as on a sealed server."""
     value = body.get(name)
     return int(value) if value else None
 
@@ -93,15 +98,15 @@ def parse_key_term(body: Mapping[str, Any]) -> int:
 
 
 def host_of(address: str) -> str:
-    """The host of a URL (``https://[::1]:8200/``); empty for any other text."""
-    place = address.partition("://")[2].partition("/")[0]
-    if place.startswith("["):
-        return place[1:].partition("]")[0]
-    return place.partition(":")[0]
+    """Return the host of a URL such as ``https://[::1]:8200/``, or "" for any other text."""
+    host_and_port = address.partition("://")[2].partition("/")[0]
+    if host_and_port.startswith("["):
+        return host_and_port[1:].partition("]")[0]
+    return host_and_port.partition(":")[0]
 
 
 def seconds(text: str) -> float | None:
-    """Parse a Go duration (``1m3.5s``). None if it is not one."""
+    """Return the seconds of a Go duration such as ``1m3.5s``, or None for any other text."""
     spans = _SPAN.findall(text)
     if not spans or "".join(number + unit for number, unit in spans) != text:
         return None
@@ -109,18 +114,26 @@ def seconds(text: str) -> float | None:
 
 
 def parse_kept(answer: Answer) -> tuple[str, ...]:
-    """Parse ``ls -l``: each path with its size."""
+    """Parse the ``ls -l`` of the files that restores have kept, into ``PATH (SIZE bytes)`` for each.
+
+    A line looks like ``-rw------- 1 vault vault 4096 Jan 1 12:00 /vault/data/hasteward-kept-TIME.snap``.
+    """
     rows = [line.split() for line in answer.text.splitlines()]
-    return tuple(f"{row[-1]} ({row[4]} bytes)" for row in rows if len(row) > 4 and row[4].isdigit())  # noqa: PLR2004  ls -l
+    files = [row for row in rows if len(row) > LS_SIZE_COLUMN and row[LS_SIZE_COLUMN].isdigit()]
+    return tuple(f"{columns[-1]} ({columns[LS_SIZE_COLUMN]} bytes)" for columns in files)
 
 
 def parse_volume(answer: Answer) -> Volume:
-    """Parse ``df -Pk`` of one folder."""
+    """Parse ``df -Pk`` of one folder, which ends like ``/dev/sdb 1000 400 600 40% /vault/data``.
+
+    The three numbers before the percentage are the total, used and free KiB.
+    """
     if answer.exit_status != 0:
         raise ValueError(said(answer))
     words = answer.text.splitlines()[-1].split()
-    at = next((index for index, word in enumerate(words) if word.endswith("%")), 0)
-    numbers = words[max(0, at - 3) : at]
+    percent_column = next((index for index, word in enumerate(words) if word.endswith("%")), 0)
+    numbers = words[max(0, percent_column - 3) : percent_column]
     if len(numbers) != 3 or not all(word.lstrip("-").isdigit() for word in numbers):  # noqa: PLR2004  size, used, free
         raise ValueError(f"df answered {answer.text!r}")
-    return Volume(size=int(numbers[0]) * 1024, free=int(numbers[2]) * 1024)
+    total_kib, _, free_kib = numbers
+    return Volume(size=int(total_kib) * 1024, free=int(free_kib) * 1024)

@@ -15,9 +15,14 @@ from hasteward import Unproven
 
 _BLOCK = 512
 META, STATE, SUMS, SEALED = "meta.json", "state.bin", "SHA256SUMS", "SHA256SUMS.sealed"
-_NEEDED = (META, STATE, SUMS, SEALED)
-_SMALL = 1024 * 1024
-_REGULAR = (b"0", b"\0")
+_REQUIRED_FILES = (META, STATE, SUMS, SEALED)
+_SMALL_FILE_LIMIT = 1024 * 1024
+_REGULAR_FILE_TYPES = (b"0", b"\0")
+#: the fields of a tar header
+_NAME_FIELD = slice(0, 100)
+_SIZE_FIELD = slice(124, 136)
+_CHECKSUM_FIELD = slice(148, 156)
+_TYPE_FIELD = slice(156, 157)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,15 +52,16 @@ class Archive:
     """Checks a tar that arrives in chunks. `conclude` tells whether it was a complete snapshot."""
 
     def __init__(self, on_state: Callable[[memoryview], None] | None = None) -> None:
+        """Start with no bytes. `on_state` is called with each piece of ``state.bin``, the snapshot's data."""
         self._on_state = on_state
-        self._rest = b""  # an incomplete header
-        self._left = 0  # bytes of the current file that are still to come
+        self._partial_header = b""  # an incomplete header
+        self._bytes_left = 0  # bytes of the current file that are still to come
         self._padding = 0
         self._name = ""
         self._digest = hashlib.sha256()
         self._digests: dict[str, str] = {}
         self._lengths: dict[str, int] = {}
-        self._texts: dict[str, bytes] = {}
+        self._small_files: dict[str, bytes] = {}
         self._ended = False
         #: the offset of SHA256SUMS; no server accepts an archive that is cut off there
         self.proof_offset = 0
@@ -70,18 +76,25 @@ class Archive:
                 if any(view):
                     raise ArchiveError("there is data after its end")
                 return
-            view = self._member(view) if self._left or self._padding else self._header(view)
+            if self._bytes_left or self._padding:
+                view = self._consume_file(view)
+            else:
+                view = self._consume_header(view)
 
-    def _member(self, view: memoryview) -> memoryview:
-        part = view[: self._left]
+    def _consume_file(self, view: memoryview) -> memoryview:
+        """Consume content of the tar's current file, or else its padding, and return the rest of `view`.
+
+        The content is hashed. All files but ``state.bin`` are small, and are also kept in memory.
+        """
+        part = view[: self._bytes_left]
         if len(part):
             self._digest.update(part)
-            self._left -= len(part)
+            self._bytes_left -= len(part)
             if self._name == STATE and self._on_state:
                 self._on_state(part)
             if self._name != STATE:
-                self._texts[self._name] = self._texts.get(self._name, b"") + bytes(part)
-            if not self._left:
+                self._small_files[self._name] = self._small_files.get(self._name, b"") + bytes(part)
+            if not self._bytes_left:
                 self._digests[self._name] = self._digest.hexdigest()
             return view[len(part) :]
         skipped = min(self._padding, len(view))
@@ -90,48 +103,64 @@ class Archive:
         self._padding -= skipped
         return view[skipped:]
 
-    def _header(self, view: memoryview) -> memoryview:
-        need = _BLOCK - len(self._rest)
-        self._rest += bytes(view[:need])
-        if len(self._rest) == _BLOCK:
-            block, self._rest = self._rest, b""
-            self._begin(block, self.length - len(view) + need - _BLOCK)
-        return view[need:]
+    def _consume_header(self, view: memoryview) -> memoryview:
+        """Consume bytes of the next tar header, and return the rest of `view`."""
+        missing = _BLOCK - len(self._partial_header)
+        self._partial_header += bytes(view[:missing])
+        if len(self._partial_header) == _BLOCK:
+            header = self._partial_header
+            self._partial_header = b""
+            header_end = self.length - len(view) + missing
+            self._begin_file(header, offset=header_end - _BLOCK)
+        return view[missing:]
 
-    def _begin(self, block: bytes, offset: int) -> None:
-        if not any(block):
+    def _begin_file(self, header: bytes, offset: int) -> None:
+        """Validate the tar header found at `offset`, and get ready for its file. A zeroed header ends the
+        tar.
+        """
+        if not any(header):
             self._ended = True
             return
         try:
-            size = int(block[124:136].rstrip(b"\0 ") or b"0", 8)
-            expected = int(block[148:156].rstrip(b"\0 "), 8)
+            size = int(header[_SIZE_FIELD].rstrip(b"\0 ") or b"0", 8)
+            checksum = int(header[_CHECKSUM_FIELD].rstrip(b"\0 "), 8)
         except ValueError:
             raise ArchiveError("it is not a tar archive") from None
-        if sum(block[:148]) + sum(block[156:]) + 8 * ord(" ") != expected:
+        # The checksum is the sum of the header's bytes, with eight spaces in place of the checksum itself.
+        if sum(header) - sum(header[_CHECKSUM_FIELD]) + 8 * ord(" ") != checksum:
             raise ArchiveError("a header of the tar is damaged")
-        name = block[:100].rstrip(b"\0").decode("utf-8", "replace")
-        if block[156:157] not in _REGULAR or name not in _NEEDED or name in self._lengths:
+        name = header[_NAME_FIELD].rstrip(b"\0").decode("utf-8", "replace")
+        if (
+            header[_TYPE_FIELD] not in _REGULAR_FILE_TYPES
+            or name not in _REQUIRED_FILES
+            or name in self._lengths
+        ):
             raise ArchiveError(f"it contains {name!r}, which does not belong in a Raft snapshot")
-        if name != STATE and size > _SMALL:
+        if name != STATE and size > _SMALL_FILE_LIMIT:
             raise ArchiveError(f"its {name} has {size} bytes")
         if name == SUMS:
             self.proof_offset = offset
-        self._name, self._left, self._padding = name, size, -size % _BLOCK
+        self._name = name
+        self._bytes_left = size
+        self._padding = -size % _BLOCK  # up to the next full block
         self._lengths[name] = size
         self._digest = hashlib.sha256()
         if not size:
             self._digests[name] = self._digest.hexdigest()
 
     def conclude(self) -> Meta:
-        """The metadata. Raises ArchiveError unless the archive is complete and matches its own checksums."""
+        """Return the snapshot's metadata, after all bytes were fed.
+
+        Raises ArchiveError unless the archive is complete and matches its own checksums.
+        """
         if not self.length:
             raise ArchiveError("it is empty")
-        lacking = [name for name in _NEEDED if name not in self._digests]
+        lacking = [name for name in _REQUIRED_FILES if name not in self._digests]
         if lacking or not self._ended:
             raise ArchiveError(f"it ends too early: {', '.join(lacking) or 'its end'} is missing")
         self._check_sums()
         try:
-            body = json.loads(self._texts[META])
+            body = json.loads(self._small_files[META])
             servers = (body.get("Configuration") or {}).get("Servers") or []
             meta = Meta(
                 index=int(body["Index"]),
@@ -150,8 +179,11 @@ class Archive:
         return meta
 
     def _check_sums(self) -> None:
-        lines = self._texts.get(SUMS, b"").decode("utf-8", "replace").splitlines()
-        sums = {words[1]: words[0] for line in lines if len(words := line.split()) == 2}  # noqa: PLR2004  sum and name
+        """Raise ArchiveError unless the files match SHA256SUMS, and its sealed copy is not empty."""
+        lines = self._small_files.get(SUMS, b"").decode("utf-8", "replace").splitlines()
+        rows = [line.split() for line in lines]
+        pairs = [row for row in rows if len(row) == 2]  # noqa: PLR2004  digest and name
+        sums = {name: digest for digest, name in pairs}
         for name in (META, STATE):
             if sums.get(name) != self._digests[name]:
                 raise ArchiveError(f"its {name} does not match its SHA256SUMS")

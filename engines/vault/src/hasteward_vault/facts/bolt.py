@@ -10,22 +10,22 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 #: reads `count` blocks of `BLOCK` bytes from block number `first` on
 Blocks = Callable[[int, int], bytes]
 
 BLOCK = 4096
 _MAGIC, _VERSION = 0xED0CDAED, 2
-_HEAD = struct.Struct("<QHHI")  # id, flags, count, how many more pages it takes
-_META = struct.Struct(
-    "<IIII QQ QQQ"
-)  # magic, version, page size, flags, root, sequence, freelist, size, write
-_SUM = struct.Struct("<Q")
-_BRANCH_ROW = struct.Struct("<IIQ")  # place, key's length, page
-_LEAF_ROW = struct.Struct("<IIII")  # flags, place, key's length, value's length
+_PAGE_HEADER = struct.Struct("<QHHI")  # id, flags, count, how many more pages it takes
+#: magic, version, page size, flags, root, sequence, freelist, size, transaction id
+_META = struct.Struct("<IIII QQ QQQ")
+_CHECKSUM = struct.Struct("<Q")
+_BRANCH_ROW = struct.Struct("<IIQ")  # key's offset from the row, key's length, child page
+_LEAF_ROW = struct.Struct("<IIII")  # flags, key's offset from the row, key's length, value's length
 _BRANCH, _LEAF, _IS_BUCKET = 0x01, 0x02, 0x01
 _BUCKET = struct.Struct("<QQ")  # root (0: the page follows), sequence
-_DEEPEST = 20
+_MAX_DEPTH = 20
 _LARGEST_PAGE = 65536
 
 
@@ -42,32 +42,49 @@ class Head:
     write: int
 
 
-def head(first: bytes) -> Head:
-    """The newest valid meta page. `first` is the beginning of the file, at least two pages."""
-    found = [meta for at in _places(first) if (meta := _meta(first, at)) is not None]
-    if not found:
+class _BranchRow(NamedTuple):
+    """A child of a branch page, with the smallest key below it."""
+
+    first_key: bytes
+    page_number: int
+
+
+class _LeafRow(NamedTuple):
+    """A key in a leaf page. Its value is either data or a nested bucket."""
+
+    is_bucket: bool
+    key: bytes
+    value: bytes
+
+
+def head(file_start: bytes) -> Head:
+    """Return the newest valid meta page. `file_start` is the beginning of the file, at least two pages."""
+    candidates = [_parse_meta(file_start, offset) for offset in _meta_offsets(file_start)]
+    valid = [meta for meta in candidates if meta is not None]
+    if not valid:
         raise BoltError("neither of its meta pages is valid")
-    return max(found, key=lambda meta: meta.write)
+    return max(valid, key=lambda meta: meta.write)
 
 
-def _places(first: bytes) -> Iterator[int]:
-    """The possible offsets of a meta page: 0, and every possible page size."""
-    at = 0
-    while at <= min(len(first) - _HEAD.size, _LARGEST_PAGE):
-        yield at
-        at = at * 2 or BLOCK
+def _meta_offsets(file_start: bytes) -> Iterator[int]:
+    """Yield the offsets at which a meta page may be: 0, and every possible page size."""
+    offset = 0
+    while offset <= min(len(file_start) - _PAGE_HEADER.size, _LARGEST_PAGE):
+        yield offset
+        offset = max(offset * 2, BLOCK)
 
 
-def _meta(first: bytes, at: int) -> Head | None:
-    begin = at + _HEAD.size
-    if len(first) < begin + _META.size + _SUM.size:
+def _parse_meta(file_start: bytes, offset: int) -> Head | None:
+    """Parse the BoltDB meta page at `offset`; return None if there is no valid one."""
+    begin = offset + _PAGE_HEADER.size
+    if len(file_start) < begin + _META.size + _CHECKSUM.size:
         return None
-    magic, version, size, _, root, _, _, _, write = _META.unpack_from(first, begin)
-    (stored,) = _SUM.unpack_from(first, begin + _META.size)
-    whole = _fnv(first[begin : begin + _META.size]) == stored
-    if not whole or (magic, version) != (_MAGIC, _VERSION) or size % BLOCK or not size:
+    magic, version, page_size, _, root, _, _, _, transaction_id = _META.unpack_from(file_start, begin)
+    (checksum,) = _CHECKSUM.unpack_from(file_start, begin + _META.size)
+    is_intact = _fnv(file_start[begin : begin + _META.size]) == checksum
+    if not is_intact or (magic, version) != (_MAGIC, _VERSION) or page_size % BLOCK or not page_size:
         return None
-    return Head(size, root, write)
+    return Head(page_size, root, transaction_id)
 
 
 def _fnv(data: bytes) -> int:
@@ -88,100 +105,125 @@ class Bucket:
     inline: bytes = b""
 
     def bucket(self, name: bytes) -> Bucket:
-        """The nested bucket `name`. Raises BoltError if there is none."""
-        found = self._find(name)
-        if found is None or not found[0]:
+        """Return the nested bucket `name`. Raises BoltError if there is none."""
+        row = self._find(name)
+        if row is None or not row.is_bucket:
             raise BoltError(f"it has no bucket {name.decode()}")
-        root, _ = _row(_BUCKET, found[1], 0)
-        return Bucket(self.blocks, self.page_size, root, found[1][_BUCKET.size :] if not root else b"")
+        root, _ = _unpack(_BUCKET, row.value, 0)
+        inline_page = b"" if root else row.value[_BUCKET.size :]
+        return Bucket(self.blocks, self.page_size, root, inline_page)
 
     def get(self, key: bytes) -> bytes | None:
-        """The value of `key`; None if there is none."""
-        found = self._find(key)
-        return found[1] if found is not None and not found[0] else None
+        """Return the value of `key`; None if the key is missing or names a nested bucket."""
+        row = self._find(key)
+        return None if row is None or row.is_bucket else row.value
 
     def last(self) -> tuple[bytes, bytes] | None:
-        """The greatest key and its value; None if the bucket is empty."""
-        page = self._down(lambda rows: rows[-1][1])
-        rows = _leaf(page)
-        return (rows[-1][1], rows[-1][2]) if rows else None
+        """Return the greatest key and its value; None if the bucket is empty."""
+        page = self._descend(lambda children: children[-1].page_number)
+        rows = _parse_leaf(page)
+        return (rows[-1].key, rows[-1].value) if rows else None
 
     def items(self) -> Iterator[tuple[bytes, bytes]]:
-        """Every key with its value, in order; buckets in it are left out."""
-        yield from self._below(self.inline or self._page(self.root), _DEEPEST)
+        """Yield every key with its value, in order. Nested buckets are left out."""
+        yield from self._items_below(self.inline or self._read_page(self.root), _MAX_DEPTH)
 
-    def _below(self, page: bytes, left: int) -> Iterator[tuple[bytes, bytes]]:
-        if _flags(page) & _LEAF:
-            yield from ((key, value) for nested, key, value in _leaf(page) if not nested)
+    def _items_below(self, page: bytes, levels_left: int) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys and values in the subtree of `page`. `levels_left` stops a loop in a damaged
+        file.
+        """
+        if _is_leaf(page):
+            yield from ((key, value) for is_bucket, key, value in _parse_leaf(page) if not is_bucket)
             return
-        if not left:
+        if not levels_left:
             raise BoltError("its tree is too deep")
-        for _, number in _branch(page):
-            yield from self._below(self._page(number), left - 1)
+        for _, number in _parse_branch(page):
+            yield from self._items_below(self._read_page(number), levels_left - 1)
 
-    def _find(self, key: bytes) -> tuple[bool, bytes] | None:
-        def way(rows: list[tuple[bytes, int]]) -> int:
-            before = [page for first, page in rows if first <= key]
-            return before[-1] if before else rows[0][1]
+    def _find(self, key: bytes) -> _LeafRow | None:
+        """Search the tree for the row of `key`; return None if there is none."""
 
-        return next(((nested, value) for nested, name, value in _leaf(self._down(way)) if name == key), None)
+        def child_with_key(children: list[_BranchRow]) -> int:
+            candidates = [child for child in children if child.first_key <= key]
+            child = candidates[-1] if candidates else children[0]
+            return child.page_number
 
-    def _down(self, way: Callable[[list[tuple[bytes, int]]], int]) -> bytes:
-        """The leaf page found by following `way` at each branch."""
-        page = self.inline or self._page(self.root)
-        for _ in range(_DEEPEST):
-            if _flags(page) & _LEAF:
+        rows = _parse_leaf(self._descend(child_with_key))
+        return next((row for row in rows if row.key == key), None)
+
+    def _descend(self, choose_child: Callable[[list[_BranchRow]], int]) -> bytes:
+        """Walk from the root to a leaf page and return it. `choose_child` picks the next page at each
+        branch.
+        """
+        page = self.inline or self._read_page(self.root)
+        for _ in range(_MAX_DEPTH):
+            if _is_leaf(page):
                 return page
-            rows = _branch(page)
+            rows = _parse_branch(page)
             if not rows:
                 raise BoltError("a branch page is empty")
-            page = self._page(way(rows))
+            page = self._read_page(choose_child(rows))
         raise BoltError("its tree is too deep")
 
-    def _page(self, number: int) -> bytes:
-        per = self.page_size // BLOCK
-        page = self.blocks(number * per, per)
-        if len(page) < _HEAD.size:
+    def _read_page(self, number: int) -> bytes:
+        """Read the branch or leaf page with this number, including the overflow pages that continue it."""
+        blocks_per_page = self.page_size // BLOCK
+        page = self.blocks(number * blocks_per_page, blocks_per_page)
+        if len(page) < _PAGE_HEADER.size:
             raise BoltError(f"page {number} is beyond its end")
-        there, flags, _, more = _HEAD.unpack_from(page)
-        if there != number or not flags & (_BRANCH | _LEAF):
+        page_id, flags, _, overflow = _PAGE_HEADER.unpack_from(page)
+        if page_id != number or not flags & (_BRANCH | _LEAF):
             raise BoltError(f"page {number} has a wrong id or type")
-        return page + self.blocks((number + 1) * per, more * per) if more else page
+        return (
+            page + self.blocks((number + 1) * blocks_per_page, overflow * blocks_per_page)
+            if overflow
+            else page
+        )
 
 
-def _row(shape: struct.Struct, page: bytes, at: int) -> tuple[int, ...]:
-    if at + shape.size > len(page):
+def _unpack(layout: struct.Struct, page: bytes, offset: int) -> tuple[int, ...]:
+    """Unpack the structure at `offset` of a page. Raises BoltError if the page is too short for it."""
+    if offset + layout.size > len(page):
         raise BoltError("a row is beyond the end of its page")
-    return shape.unpack_from(page, at)
+    return layout.unpack_from(page, offset)
 
 
-def _flags(page: bytes) -> int:
-    return _row(_HEAD, page, 0)[1]
+def _is_leaf(page: bytes) -> bool:
+    _, flags, _, _ = _unpack(_PAGE_HEADER, page, 0)
+    return bool(flags & _LEAF)
 
 
-def _branch(page: bytes) -> list[tuple[bytes, int]]:
-    found = []
-    for row in range(_row(_HEAD, page, 0)[2]):
-        at = _HEAD.size + row * _BRANCH_ROW.size
-        place, length, number = _row(_BRANCH_ROW, page, at)
-        found.append((page[at + place : at + place + length], number))
-    return found
+def _row_offsets(page: bytes, layout: struct.Struct) -> range:
+    """Return the offset of each row of a page. The rows follow the header, which has their count."""
+    _, _, count, _ = _unpack(_PAGE_HEADER, page, 0)
+    return range(_PAGE_HEADER.size, _PAGE_HEADER.size + count * layout.size, layout.size)
 
 
-def _leaf(page: bytes) -> list[tuple[bool, bytes, bytes]]:
-    found = []
-    for row in range(_row(_HEAD, page, 0)[2]):
-        at = _HEAD.size + row * _LEAF_ROW.size
-        flags, place, length, size = _row(_LEAF_ROW, page, at)
-        begin = at + place
-        key, value = page[begin : begin + length], page[begin + length : begin + length + size]
-        if len(value) < size:
+def _parse_branch(page: bytes) -> list[_BranchRow]:
+    """Parse a BoltDB branch page into its children."""
+    rows = []
+    for offset in _row_offsets(page, _BRANCH_ROW):
+        key_offset, key_length, page_number = _unpack(_BRANCH_ROW, page, offset)
+        key_start = offset + key_offset
+        rows.append(_BranchRow(page[key_start : key_start + key_length], page_number))
+    return rows
+
+
+def _parse_leaf(page: bytes) -> list[_LeafRow]:
+    """Parse a BoltDB leaf page into its keys and values."""
+    rows = []
+    for offset in _row_offsets(page, _LEAF_ROW):
+        flags, key_offset, key_length, value_length = _unpack(_LEAF_ROW, page, offset)
+        key_start = offset + key_offset
+        value_start = key_start + key_length
+        value = page[value_start : value_start + value_length]
+        if len(value) < value_length:
             raise BoltError("a value is beyond the end of its page")
-        found.append((bool(flags & _IS_BUCKET), key, value))
-    return found
+        rows.append(_LeafRow(bool(flags & _IS_BUCKET), page[key_start:value_start], value))
+    return rows
 
 
 def root(blocks: Blocks) -> tuple[Head, Bucket]:
-    """The file's root bucket, and the meta page it belongs to."""
-    found = head(blocks(0, 2 * _LARGEST_PAGE // BLOCK))
-    return found, Bucket(blocks, found.page_size, found.root)
+    """Return the newest meta page of a BoltDB file, and the root bucket that it points to."""
+    meta = head(blocks(0, 2 * _LARGEST_PAGE // BLOCK))
+    return meta, Bucket(blocks, meta.page_size, meta.root)

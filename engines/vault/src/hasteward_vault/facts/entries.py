@@ -10,8 +10,12 @@ from collections.abc import Callable, Mapping
 from hasteward import DumpObject
 from hasteward_vault.facts.archive import Archive, ArchiveError
 
-_KEY, _VALUE = 0x0A, 0x12
-_MORE, _BITS = 0x80, 7
+#: the protobuf tags of an entry's two fields
+_KEY_TAG = 0x0A
+_VALUE_TAG = 0x12
+#: Each byte of a varint has seven bits of the number, and a high bit that is set if more bytes follow.
+_VARINT_BITS = 7
+_CONTINUATION_BIT = 0x80
 
 
 class RaftInventory:
@@ -20,83 +24,96 @@ class RaftInventory:
     """
 
     def __init__(self) -> None:
-        self._things: dict[str, DumpObject] = {}
-        self._rest = b""
-        self._read: Callable[[bytes | memoryview], None] = self._take
+        self._entries: dict[str, DumpObject] = {}
+        self._unparsed = b""
+        self._read: Callable[[bytes | memoryview], None] = self._parse_entries
 
     def begin(self, kind: str, name: str) -> None:
-        """Start a section."""
+        """Start a section: a snapshot's archive if `kind` is ``raft``, otherwise bare entry messages."""
         del name
-        self._read = Archive(self._take).feed if kind == "raft" else self._take
+        self._read = Archive(self._parse_entries).feed if kind == "raft" else self._parse_entries
 
     def write(self, data: bytes | memoryview) -> None:
         """Read the next bytes of the section. A damaged archive is reported as a difference."""
         try:
             self._read(data)
         except ArchiveError as error:
-            self._things[f"archive ({error})"] = DumpObject()
+            self._entries[f"archive ({error})"] = DumpObject()
             self._read = _ignore
 
     def things(self) -> Mapping[str, DumpObject]:
-        """Each entry by its key."""
-        return self._things
+        """Return a hash of each entry read so far, under the name ``entry KEY``."""
+        return self._entries
 
-    def _take(self, data: bytes | memoryview) -> None:
-        self._rest += bytes(data)
-        at = 0
-        while message := _message(self._rest, at):
-            begin, at = message
-            key, value = _fields(self._rest[begin:at])
-            self._things[f"entry {key.decode('utf-8', 'replace')}"] = DumpObject(hash(value))
-        self._rest = self._rest[at:]
+    def _parse_entries(self, data: bytes | memoryview) -> None:
+        """Record every entry that `data` completes, and keep an incomplete message for the next call."""
+        self._unparsed += bytes(data)
+        offset = 0
+        while span := _delimited_span(self._unparsed, offset):
+            begin, offset = span
+            key, value = _key_and_value(self._unparsed[begin:offset])
+            self._entries[f"entry {key.decode('utf-8', 'replace')}"] = DumpObject(hash(value))
+        self._unparsed = self._unparsed[offset:]
 
 
 def _ignore(_data: bytes | memoryview) -> None:
     """Discard the rest of a damaged archive."""
 
 
-def _message(data: bytes, at: int) -> tuple[int, int] | None:
-    """Start and end of the message whose length is at `at`; None if it is incomplete."""
-    found = varint(data, at)
-    if found is None or found[1] + found[0] > len(data):
+def _delimited_span(data: bytes, offset: int) -> tuple[int, int] | None:
+    """Return the start and end of the bytes whose length prefix is at `offset`; None if incomplete."""
+    prefix = varint(data, offset)
+    if prefix is None:
         return None
-    return found[1], found[1] + found[0]
+    length, start = prefix
+    end = start + length
+    return (start, end) if end <= len(data) else None
 
 
-def varint(data: bytes, at: int) -> tuple[int, int] | None:
-    """The varint at `at`, and the position after it; None if it is incomplete."""
+def varint(data: bytes, offset: int) -> tuple[int, int] | None:
+    """Return the protobuf varint at `offset` and the offset after it; None if it is incomplete."""
     value = shift = 0
-    while at < len(data):
-        value |= (data[at] & ~_MORE) << shift
-        at, shift = at + 1, shift + _BITS
-        if not data[at - 1] & _MORE:
-            return value, at
+    while offset < len(data):
+        byte = data[offset]
+        offset += 1
+        value |= (byte & ~_CONTINUATION_BIT) << shift
+        if not byte & _CONTINUATION_BIT:
+            return value, offset
+        shift += _VARINT_BITS
     return None
 
 
-def _fields(message: bytes) -> tuple[bytes, bytes]:
-    """Key and value of a message. Protobuf omits empty fields."""
-    found = {_KEY: b"", _VALUE: b""}
-    at = 0
-    while at < len(message):
-        place = _message(message, at + 1)
-        if place is None:
+def _key_and_value(message: bytes) -> tuple[bytes, bytes]:
+    """Return the key and the value in an entry's message. Protobuf omits empty fields."""
+    fields = {_KEY_TAG: b"", _VALUE_TAG: b""}
+    offset = 0
+    while offset < len(message):
+        tag = message[offset]
+        span = _delimited_span(message, offset + 1)
+        if span is None:
             break
-        found[message[at]], at = message[place[0] : place[1]], place[1]
-    return found[_KEY], found[_VALUE]
+        start, end = span
+        fields[tag] = message[start:end]
+        offset = end
+    return fields[_KEY_TAG], fields[_VALUE_TAG]
 
 
 def encoded(key: bytes, value: bytes) -> bytes:
-    """An entry as a message with its length, as in a snapshot."""
+    """Encode an entry as a snapshot does: as a protobuf message, preceded by its length."""
     message = b"".join(
-        bytes([field]) + _length(part) + part for field, part in ((_KEY, key), (_VALUE, value)) if part
+        bytes([field]) + _length_prefix(part) + part
+        for field, part in ((_KEY_TAG, key), (_VALUE_TAG, value))
+        if part
     )
-    return _length(message) + message
+    return _length_prefix(message) + message
 
 
-def _length(data: bytes) -> bytes:
-    left, found = len(data), bytearray()
-    while left >= _MORE:
-        found.append(left & ~_MORE & 0xFF | _MORE)
-        left >>= _BITS
-    return bytes([*found, left])
+def _length_prefix(data: bytes) -> bytes:
+    """Encode the length of `data` as a protobuf varint."""
+    remaining = len(data)
+    prefix = bytearray()
+    while remaining >= _CONTINUATION_BIT:
+        prefix.append((remaining & 0x7F) | _CONTINUATION_BIT)
+        remaining >>= _VARINT_BITS
+    prefix.append(remaining)
+    return bytes(prefix)

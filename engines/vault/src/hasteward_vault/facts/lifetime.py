@@ -1,4 +1,4 @@
-"""How long the token is valid, and what to do about its end."""
+"""Parses the token's lifetime, and warns before the token expires."""
 
 from __future__ import annotations
 
@@ -14,21 +14,28 @@ NEW_TOKEN = (
 )
 _FIELD = re.compile(r'"(\w+)": (\w+)')
 _HOUR, _DAY = 3600, 86400
-#: a weekly backup warns twice before the end
+#: Warnings begin this long before the token expires, so that a weekly backup warns twice.
 _SOON = 14 * _DAY
 
 
 def parse_lifetime(answer: Answer) -> Lifetime:
-    """Parse the lines of ``auth/token/lookup-self``. Raises ValueError with the server's error."""
+    """Parse the lines of ``auth/token/lookup-self``, such as ``"ttl": 3600,``.
+
+    Raises ValueError with the server's error if there is no ``ttl``.
+    """
     fields = dict(_FIELD.findall(answer.text))
     if "ttl" not in fields:
         raise ValueError(said(answer))
     full = int(fields.get("creation_ttl", 0))
-    return Lifetime(int(fields["ttl"]) if full else None, full, fields.get("renewable") == "true")
+    left = int(fields["ttl"]) if full else None  # A token that was created without a TTL never expires.
+    return Lifetime(left, full, renewable=fields.get("renewable") == "true")
 
 
 def expiry(reading: Reading[Lifetime]) -> Check | None:
-    """A warning if the token, renewed as far as possible, may end before one of the next backups."""
+    """Return a warning if the token may expire before one of the next backups, otherwise None.
+
+    `reading` is the token's lifetime after it was renewed as far as possible.
+    """
     match reading:
         case Known(Lifetime(left=int(left)) as token) if left < _SOON:
             if token.renewable and not token.due:

@@ -13,102 +13,124 @@ from hasteward_vault.facts.bolt import BoltError, Bucket
 from hasteward_vault.facts.entries import varint
 
 STORE, LOG = "vault.db", "raft/raft.db"
-_SERVERS = 2
-_ONE_BYTE = 0x7F
+#: protobuf field numbers in ``latest_config``, in each of its servers, and in ``latest_indexes``
+_SERVERS_FIELD = 2
+_SUFFRAGE_FIELD, _ID_FIELD, _ADDRESS_FIELD = 1, 2, 3
+_TERM_FIELD, _INDEX_FIELD = 1, 2
+#: MessagePack stores a number up to this one as a single byte
+_LARGEST_FIXINT = 0x7F
 
 
 def parse_log(store: Bucket, log: Bucket) -> RaftLog:
-    """Parse both files. Raises BoltError if something that every server writes is missing."""
+    """Return the peers and the end of the log, given the root buckets of ``vault.db`` and ``raft.db``.
+
+    Raises BoltError if something that every server writes is missing.
+    """
     config = store.bucket(b"config")
-    text = config.get(b"latest_config") or b""
-    rows = (row for number, row in _fields(text) if number == _SERVERS)
-    peers = tuple(_peer(row) for row in rows if isinstance(row, bytes))
+    config_fields = _protobuf_fields(config.get(b"latest_config") or b"")
+    servers = (value for number, value in config_fields if number == _SERVERS_FIELD)
+    peers = tuple(_parse_peer(server) for server in servers if isinstance(server, bytes))
     if not peers:
         raise BoltError(f"{STORE} holds no configuration that names a server")
-    applied = {n: v for n, v in _fields(config.get(b"latest_indexes") or b"") if isinstance(v, int)}
-    term, index = applied.get(1, 0), applied.get(2, 0)
+    index_fields = _protobuf_fields(config.get(b"latest_indexes") or b"")
+    applied = {number: value for number, value in index_fields if isinstance(value, int)}
+    term = applied.get(_TERM_FIELD, 0)
+    index = applied.get(_INDEX_FIELD, 0)
     last = log.bucket(b"logs").last()
     if last is not None:
-        at = int.from_bytes(last[0], "big")
-        # after a snapshot the log is truncated: it may be empty, or end before the applied index
-        term, index = max((term, index), (_term(last[1], at), at))
+        key, entry = last
+        last_index = int.from_bytes(key, "big")
+        last_term = _entry_term(entry, last_index)
+        # After a snapshot the log is truncated: it may be empty, or end before the applied index.
+        term, index = max((term, index), (last_term, last_index))
     return RaftLog(peers, term, index)
 
 
-def _peer(row: bytes) -> Peer:
-    found = dict(_fields(row))
-    suffrage = found.get(1, 0)
-    ident, address = found.get(2, b""), found.get(3, b"")
-    if not isinstance(ident, bytes) or not isinstance(address, bytes) or not ident:
+def _parse_peer(message: bytes) -> Peer:
+    """Parse the protobuf message of one server in the Raft configuration."""
+    fields = dict(_protobuf_fields(message))
+    is_voter = fields.get(_SUFFRAGE_FIELD, 0) == 0
+    peer_id = fields.get(_ID_FIELD, b"")
+    address = fields.get(_ADDRESS_FIELD, b"")
+    if not isinstance(peer_id, bytes) or not isinstance(address, bytes) or not peer_id:
         raise BoltError("a server of the configuration has no name")
-    return Peer(ident.decode(), address.decode(), voter=suffrage == 0, leader=False)
+    return Peer(peer_id.decode(), address.decode(), voter=is_voter, leader=False)
 
 
-def _fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
-    """The fields of a protobuf message: integers and byte strings only."""
-    at = 0
-    while at < len(data):
-        key, at = _varint(data, at)
-        value, at = _varint(data, at)
-        match key & 7:
-            case 0:
-                yield key >> 3, value
-            case 2 if at + value <= len(data):
-                yield key >> 3, data[at : at + value]
-                at += value
+def _protobuf_fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
+    """Yield the number and value of each field of a protobuf message: integers and byte strings only."""
+    offset = 0
+    while offset < len(data):
+        tag, offset = _require_varint(data, offset)
+        value, offset = _require_varint(data, offset)
+        number = tag >> 3
+        wire_type = tag & 7
+        match wire_type:
+            case 0:  # an integer
+                yield number, value
+            case 2 if offset + value <= len(data):  # a byte string, whose length is `value`
+                yield number, data[offset : offset + value]
+                offset += value
             case _:
                 raise BoltError("a protobuf message has an unknown field type")
 
 
-def _varint(data: bytes, at: int) -> tuple[int, int]:
-    if (found := varint(data, at)) is None:
+def _require_varint(data: bytes, offset: int) -> tuple[int, int]:
+    """Return the varint at `offset` and the offset after it. Raises BoltError if it is cut off."""
+    decoded = varint(data, offset)
+    if decoded is None:
         raise BoltError("a protobuf number is truncated")
-    return found
+    return decoded
 
 
-def _term(entry: bytes, index: int) -> int:
-    """The term of the log entry with this index."""
-    found = _map(entry)
-    if found.get(b"Index") != index or not isinstance(found.get(b"Term"), int):
+def _entry_term(entry: bytes, index: int) -> int:
+    """Return the term of an encoded Raft log entry. Raises BoltError unless the entry has this `index`."""
+    fields = _parse_map(entry)
+    if fields.get(b"Index") != index or not isinstance(fields.get(b"Term"), int):
         raise BoltError(f"entry {index} of {LOG} could not be parsed")
-    return int(found[b"Term"] or 0)
+    return int(fields[b"Term"] or 0)
 
 
-def _map(data: bytes) -> dict[bytes, int | bytes | None]:
-    """Parse a MessagePack map."""
+def _parse_map(data: bytes) -> dict[bytes, int | bytes | None]:
+    """Parse a MessagePack map of up to 15 pairs, the form of a Raft log entry."""
     if not data or data[0] & 0xF0 != 0x80:  # noqa: PLR2004  a short map
         raise BoltError("a log entry could not be parsed")
-    at, found = 1, dict[bytes, int | bytes | None]()
-    for _ in range(data[0] & 0x0F):
-        key, at = _item(data, at)
-        value, at = _item(data, at)
+    pair_count = data[0] & 0x0F
+    offset = 1
+    fields: dict[bytes, int | bytes | None] = {}
+    for _ in range(pair_count):
+        key, offset = _parse_item(data, offset)
+        value, offset = _parse_item(data, offset)
         if isinstance(key, bytes):
-            found[key] = value
-    return found
+            fields[key] = value
+    return fields
 
 
 #: the first byte of an item: how many bytes its length, or its value, takes
-_TEXTS = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
-_NUMBERS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
+_TEXT_LENGTH_WIDTHS = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
+_NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
 _NIL, _SHORT_TEXT, _SHORT_TEXT_END = 0xC0, 0xA0, 0xC0
 
 
-def _item(data: bytes, at: int) -> tuple[int | bytes | None, int]:
-    if at >= len(data):
+def _parse_item(data: bytes, offset: int) -> tuple[int | bytes | None, int]:
+    """Return the MessagePack number, string or nil at `offset`, and the offset after it."""
+    if offset >= len(data):
         raise BoltError("a log entry is truncated")
-    kind, at = data[at], at + 1
-    if kind <= _ONE_BYTE:
-        return kind, at
-    if kind == _NIL:
-        return None, at
-    if kind in _NUMBERS:
-        end = at + _NUMBERS[kind]
-        return int.from_bytes(data[at:end], "big"), end
-    if _SHORT_TEXT <= kind < _SHORT_TEXT_END:
-        begin, size = at, kind & 0x1F
-    elif kind in _TEXTS:
-        begin = at + _TEXTS[kind]
-        size = int.from_bytes(data[at:begin], "big")
+    type_byte = data[offset]
+    offset += 1
+    if type_byte <= _LARGEST_FIXINT:
+        return type_byte, offset
+    if type_byte == _NIL:
+        return None, offset
+    if type_byte in _NUMBER_WIDTHS:
+        end = offset + _NUMBER_WIDTHS[type_byte]
+        return int.from_bytes(data[offset:end], "big"), end
+    if _SHORT_TEXT <= type_byte < _SHORT_TEXT_END:
+        begin = offset
+        size = type_byte & 0x1F
+    elif type_byte in _TEXT_LENGTH_WIDTHS:
+        begin = offset + _TEXT_LENGTH_WIDTHS[type_byte]
+        size = int.from_bytes(data[offset:begin], "big")
     else:
         raise BoltError("a log entry could not be parsed")
     return data[begin : begin + size], begin + size

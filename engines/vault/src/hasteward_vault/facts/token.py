@@ -10,12 +10,12 @@ from hasteward import Answer, Check, InvalidInput, Verdict
 from hasteward_vault.resources import TOKEN_KEY, TOKEN_SECRET
 
 DEFAULT = f"secret:{TOKEN_SECRET}/{TOKEN_KEY}"
-_MOUNT = "kubernetes"
-_SAFE = re.compile(r"[A-Za-z0-9._/@-]+")
+_DEFAULT_AUTH_MOUNT = "kubernetes"
+_SAFE_NAME = re.compile(r"[A-Za-z0-9._/@-]+")
 
 
 class Origin(StrEnum):
-    """The kind of source."""
+    """The kind of place that the token comes from."""
 
     SECRET = "secret"  # noqa: S105  a word
     FILE = "file"
@@ -25,7 +25,10 @@ class Origin(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class TokenSource:
-    """`name` is the Secret, the path or the role; `detail` is the Secret's key or the auth mount."""
+    """Where the token comes from.
+
+    `name` is the Secret, the path or the role; `detail` is the Secret's key or the auth mount.
+    """
 
     origin: Origin
     name: str
@@ -50,7 +53,7 @@ def parse_source(text: str) -> TokenSource:
     """
     kind, _, rest = text.partition(":")
     if kind not in set(Origin) or not rest:
-        raise _invalid()
+        raise _invalid_source_error()
     origin = Origin(kind)
     match origin:
         case Origin.SECRET:
@@ -60,14 +63,14 @@ def parse_source(text: str) -> TokenSource:
             source = TokenSource(origin, rest)
         case Origin.KUBERNETES:
             role, _, mount = rest.partition("@")
-            source = TokenSource(origin, role, mount or _MOUNT)
+            source = TokenSource(origin, role, mount or _DEFAULT_AUTH_MOUNT)
     checked = (source.name, source.detail) if origin in {Origin.SECRET, Origin.KUBERNETES} else ()
-    if not source.name or not all(_SAFE.fullmatch(word) for word in checked):
-        raise _invalid()
+    if not source.name or not all(_SAFE_NAME.fullmatch(word) for word in checked):
+        raise _invalid_source_error()
     return source
 
 
-def _invalid() -> InvalidInput:
+def _invalid_source_error() -> InvalidInput:
     return InvalidInput(
         "--token-from takes the source of the token, not the token",
         hint="give secret:NAME[/KEY], file:PATH, pod:PATH (in the server's container)"
@@ -76,17 +79,21 @@ def _invalid() -> InvalidInput:
     )
 
 
-def allowed(token: str, said: Answer) -> Check:
-    """Judge the token's capabilities on snapshots: a backup reads one, a restore updates it."""
-    words = " ".join(said.text.split())
-    may = set(words.replace(",", " ").split())
-    if said.exit_status != 0:
-        return Check("token", f"{token}: its permissions are unknown: {words}", Verdict.SKIPPED)
-    if not may & {"read", "root"}:
+def allowed(token: str, answer: Answer) -> Check:
+    """Check the token's capabilities on snapshots: a backup needs ``read``, a restore ``update``.
+
+    `answer` is the output of ``token capabilities``, such as ``read, update``. `token` describes the token's
+    source for the message; it is not the secret.
+    """
+    output = " ".join(answer.text.split())
+    capabilities = set(output.replace(",", " ").split())
+    if answer.exit_status != 0:
+        return Check("token", f"{token}: its permissions are unknown: {output}", Verdict.SKIPPED)
+    if not capabilities & {"read", "root"}:
         remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
         return Check(
-            "token", f"{token} lacks the permission to take a snapshot ({words})", Verdict.PROBLEM, remedy
+            "token", f"{token} lacks the permission to take a snapshot ({output})", Verdict.PROBLEM, remedy
         )
-    if not may & {"update", "root"}:
+    if not capabilities & {"update", "root"}:
         return Check("token", f"{token} permits backups; a restore needs deploy/vault/repair.hcl")
     return Check("token", f"{token} permits backups and restores")

@@ -42,7 +42,10 @@ _END_MARKER = bytes(512)
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
-    """Perform the steps in the order's journal."""
+    """Perform the repair steps in the request's journal.
+
+    A refusal after the point of no return becomes Overtaken, so that the next run makes a new plan.
+    """
     handlers: dict[Kind, StepHandler] = {
         Kind.CAPTURE: _Capture(cluster, order.captures),
         Kind.REMOVE_PEER: _RemovePeer(cluster),
@@ -70,12 +73,17 @@ class _Capture(Base):
     captures: Captures
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Raises Refused if the member leads or follows."""
-        self._idle(context, act)
+        """Raise Refused if the member leads or follows."""
+        self._require_idle(context, act)
         del record
         return {}
 
-    def _idle(self, context: EngineContext, act: Act) -> Evidence:
+    def _require_idle(self, context: EngineContext, act: Act) -> Evidence:
+        """Read the cluster and return its evidence. Raises Refused unless the member to capture is idle.
+
+        The files of a member that leads or follows may change during the capture. The cluster must also have
+        a leader, unless its majority is lost for good.
+        """
         evidence, analysis = self.read(context)
         if analysis.survival is None or not analysis.survival.lost:
             self.require_leader(analysis)
@@ -86,8 +94,8 @@ class _Capture(Base):
         return evidence
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Read the files through its container. Checks before and after that the member is idle."""
-        evidence = self._idle(context, act)
+        """Save the member's Raft files as a capture, checking before and after that the member is idle."""
+        evidence = self._require_idle(context, act)
         pod = pod_of(self.cluster, act.member, evidence.stateful_set.container)
         status = status_of(evidence.member(act.member))
         version = status.version if status is not None else ""
@@ -96,7 +104,7 @@ class _Capture(Base):
             writer = SectionWriter(context, sink, Algorithm.SHA256)
             argv = script(CAPTURE, act.args["data"])
             writer.stream("raft-data", "", pod, argv, end_marker=_END_MARKER)
-            self._idle(context, act)
+            self._require_idle(context, act)
             return DumpProof(act.member, version, writer.sections, {"data": act.args["data"]})
 
         self.captures.save(ordinal_of(act.member), CAPTURE_FILE, CAPTURE_FORMAT, produce)
@@ -107,10 +115,10 @@ class _RemovePeer(Base):
     """Removes a peer from the Raft configuration, through the leader."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Raises Refused if a peer without a pod answers again."""
+        """Raise Refused if a peer without a pod answers again."""
         del record
-        _, analysis = self.read_led(context)
-        if self._alive(analysis, act.args["peer"]):
+        _, analysis = self.read_with_leader(context)
+        if self._may_be_alive(analysis, act.args["peer"]):
             text = (
                 f"peer {act.args['peer']} is in contact with the leader again, or its state could not be read"
             )
@@ -118,25 +126,32 @@ class _RemovePeer(Base):
         return {}
 
     @staticmethod
-    def _alive(analysis: Analysis, peer: str) -> bool:
-        found = next((match for match in analysis.peers if match.peer.id == peer), None)
-        return found is not None and not found.member and found not in analysis.dead
+    def _may_be_alive(analysis: Analysis, peer: str) -> bool:
+        """Whether the peer is in the Raft configuration and has no pod, but is not proven to be dead."""
+        peer_match = next((match for match in analysis.peers if match.peer.id == peer), None)
+        return peer_match is not None and not peer_match.member and peer_match not in analysis.dead
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Does nothing if the peer was removed already, or answers again since an interrupted run."""
+        """Remove the peer, unless it is removed already, or answers again since an interrupted run.
+
+        Raises Refused if its member leads, has recovered since the plan was made, or is needed for the
+        majority.
+        """
         del memo
-        evidence, analysis = self.read_led(context)
+        evidence, analysis = self.read_with_leader(context)
         peer = act.args["peer"]
-        if peer not in {match.peer.id for match in analysis.peers} or self._alive(analysis, peer):
+        if peer not in {match.peer.id for match in analysis.peers} or self._may_be_alive(analysis, peer):
             return
         if act.member == analysis.leader or record.preconditions.get("follows") == "no":
-            self.require_unwell(analysis, act.member)
+            self.require_not_recovered(analysis, act.member)
         if act.member in analysis.reached:
             check_majority(self.cluster, analysis, act.member)
         context.check_lease()
-        allowed = access(context, self.cluster)
+        token_access = access(context, self.cluster)
         pod = pod_of(self.cluster, analysis.leader, evidence.stateful_set.container)
-        answer = capture(context, pod, script(REMOVE_PEER, *allowed.arguments, peer), feed=allowed.feed)
+        answer = capture(
+            context, pod, script(REMOVE_PEER, *token_access.arguments, peer), feed=token_access.feed
+        )
         if answer.exit_status != 0:
             raise RunFailed(
                 f"peer {peer} was not removed: {' '.join(answer.stderr.split())}",
@@ -151,28 +166,31 @@ class _Restart(Base):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Delete the pod, unless it was replaced since the plan was made. Refused if it has recovered."""
         del memo
-        _, analysis = self.read_led(context)
+        _, analysis = self.read_with_leader(context)
         if uid_of(context, PODS, self.cluster, act.member) == record.preconditions["pod"]:
-            self.require_unwell(analysis, act.member)
+            self.require_not_recovered(analysis, act.member)
         delete(context, PODS, self.cluster, act.member, record.preconditions["pod"])
 
 
 class _Wipe(Base):
-    """Deletes a member's volume claim and pod. Its StatefulSet recreates both, empty."""
+    """Deletes a member's PVC and pod. Its StatefulSet recreates both, empty."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Record the uids of the claim and the pod, so that new ones are never deleted."""
-        _, analysis = self.read_led(context)
-        self.require_unwell(analysis, act.member)
+        """Record the uids of the PVC and the pod, so that their replacements are never deleted.
+
+        Raises Refused if the member has recovered, or its pod is not the pod that the plan saw.
+        """
+        _, analysis = self.read_with_leader(context)
+        self.require_not_recovered(analysis, act.member)
         pod = uid_of(context, PODS, self.cluster, act.member)
         if pod != record.preconditions["pod"]:
-            raise self._replaced(act.member)
+            raise self._pod_replaced_error(act.member)
         return {
             "claim": uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, act.args["claim"]),
             "pod": pod,
         }
 
-    def _replaced(self, member: str) -> Refused:
+    def _pod_replaced_error(self, member: str) -> Refused:
         return Refused(
             f"pod {member} was replaced since the plan was made",
             hint=f"hasteward repair {self.cluster.flags}",
@@ -180,21 +198,26 @@ class _Wipe(Base):
         )
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Delete the claim first: it is removed once its pod is gone, and the new pod gets a new claim."""
+        """Delete the PVC and the pod whose uids are in `memo`, and wait until the PVC is gone.
+
+        The PVC is deleted first: it is removed once its pod is gone, so the new pod gets a new PVC.
+        """
         del record
-        _, analysis = self.read_led(context)
+        _, analysis = self.read_with_leader(context)
         if takes_part(analysis, act.member):
             return  # it has recovered since an interrupted run, or that run had finished this step
         claim = act.args["claim"]
         replaced = uid_of(context, PODS, self.cluster, act.member) not in {"", memo["pod"]}
         if replaced and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == memo["claim"]:
-            raise self._replaced(act.member)  # the new pod would keep the claim from being deleted
+            raise self._pod_replaced_error(act.member)  # the new pod would keep the PVC from being deleted
         delete(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim, memo["claim"])
         delete(context, PODS, self.cluster, act.member, memo["pod"])
+        self._wait_until_deleted(context, claim, memo["claim"])
+
+    def _wait_until_deleted(self, context: EngineContext, claim: str, uid: str) -> None:
+        """Wait until the PVC with this uid is gone; `uid` is "" if there was no PVC."""
         deadline = context.clock.monotonic() + context.tuning.delete_seconds
-        while (
-            memo["claim"] and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == memo["claim"]
-        ):
+        while uid and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == uid:
             if context.clock.monotonic() > deadline:
                 raise RunFailed(
                     f"claim {claim} is still being deleted",
@@ -210,7 +233,10 @@ class _Rejoin(Wait):
     once_unsealed = "it joins once it is unsealed"
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """A new peer is also given time to get its vote. It may be meant to have none: no failure."""
+        """Wait until the member has joined and, if it was wiped, until it has its vote.
+
+        A member that gets no vote is not a failure, because it may be meant to be a non-voter.
+        """
         super().do(context, act, record, memo)
         if any(entry.act.kind == Kind.WIPE for entry in record.entries):
             self.wait(
@@ -219,13 +245,13 @@ class _Rejoin(Wait):
                 hopeless=lambda analysis: act.member not in analysis.following,
             )
 
-    def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
-        """Whether there is a leader to follow."""
+    def only_needs_unsealing(self, status: Status, analysis: Analysis) -> bool:
+        """Whether unsealing is all that the member needs to join, which is so if there is a leader."""
         del status
         return bool(analysis.leader)
 
     def failure(self, analysis: Analysis, member: str) -> RunFailed:
-        """Names the member's state. Raises Refused if there is no leader to follow."""
+        """Return the error for a member that has not joined in time. Raises Refused if nobody leads."""
         self.require_leader(analysis)
         return RunFailed(
             f"{member} has not joined: {state_of(analysis, member)}",

@@ -17,6 +17,7 @@ from hasteward import (
     capture,
 )
 from hasteward_vault.analyse import Analysis
+from hasteward_vault.analyse.survival import bootstrap_candidate
 from hasteward_vault.collect.ask import script
 from hasteward_vault.evidence import Status
 from hasteward_vault.facts.shell import REMOVE_PEERS_JSON, WRITE_PEERS_JSON
@@ -25,22 +26,25 @@ from hasteward_vault.plan import Kind
 from hasteward_vault.resources import pod_of
 
 
-class _MajorityLost(Base):
+class _BootstrapStep(Base):
     """Checks that the majority is still lost before the survivor restarts."""
 
     def require_majority_lost(self, context: EngineContext, record: Record, analysis: Analysis) -> None:
-        """Raises Refused if a member leads or may return, or if the survivor has changed."""
-        member, left = record.target.member, analysis.survival
-        fit = {one.name: one.log for one in left.fit} if left is not None and left.lost else {}
-        log = fit.get(member)
-        wanted = (record.preconditions["term"], record.preconditions["index"])
-        uid = uid_of(context, PODS, self.cluster, member)
-        if log is None or (str(log.term), str(log.index)) != wanted or uid != record.preconditions["pod"]:
+        """Raise Refused if a member leads or may return, or if the survivor's log or pod has changed.
+
+        A bootstrap would then split the cluster, or give up other data than the plan said.
+        """
+        member = record.target.member
+        survivor = bootstrap_candidate(analysis.survival, member)
+        log_end = (str(survivor.log.term), str(survivor.log.index)) if survivor else None
+        planned_log_end = (record.preconditions["term"], record.preconditions["index"])
+        pod_uid = uid_of(context, PODS, self.cluster, member)
+        if log_end != planned_log_end or pod_uid != record.preconditions["pod"]:
             text = f"the cluster has changed since the plan was made: {analysis.reason}"
             raise self.refused("not_lost", text)
 
 
-class Alone(_MajorityLost):
+class Alone(_BootstrapStep):
     """Writes `raft/peers.json` with the survivor as the only peer."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -51,8 +55,8 @@ class Alone(_MajorityLost):
         return {"container": evidence.stateful_set.container}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Write the file atomically. Fails if another `peers.json` exists."""
-        self.require_majority_lost(context, record, self.read(context)[1])
+        """Write `raft/peers.json` atomically, if the majority is still lost. Fails if another one exists."""
+        self.require_majority_lost(context, record, self.read(context).analysis)
         context.check_lease()
         pod = pod_of(self.cluster, act.member, memo["container"])
         answer = capture(context, pod, script(WRITE_PEERS_JSON, act.args["data"], act.args["peers"]))
@@ -65,7 +69,7 @@ class Alone(_MajorityLost):
             )
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Remove the file. Warns if a restarted server has applied it already."""
+        """Remove `raft/peers.json`. Warns if a restarted server has applied it already."""
         del record
         pod = pod_of(self.cluster, act.member, memo["container"])
         answer = capture(context, pod, script(REMOVE_PEERS_JSON, act.args["data"], act.args["peers"]))
@@ -73,34 +77,40 @@ class Alone(_MajorityLost):
             raise RunFailed(
                 f"raft/peers.json on {act.member}: {' '.join(answer.stderr.split())}", code="heal.alone"
             )
-        if answer.stdout.strip() == b"gone" and self.read(context)[1].leader == act.member:
+        if answer.stdout.strip() == b"gone" and self.read(context).analysis.leader == act.member:
             text = f"{act.member} has restarted meanwhile and bootstrapped the cluster; this is not undone"
             context.reporter.emit(Warned("heal.alone", text))
 
 
-class StartAlone(_MajorityLost):
+class StartAlone(_BootstrapStep):
     """Deletes the survivor's pod; its StatefulSet recreates it on the same volume."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Check that the majority is still lost, unless the survivor leads already."""
-        analysis = self.read(context)[1]
+        analysis = self.read(context).analysis
         if analysis.leader != act.member:
             self.require_majority_lost(context, record, analysis)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Delete the pod, unless it was replaced since the plan was made, or a member leads."""
+        """Delete the survivor's pod, so that it restarts with `raft/peers.json` as the only peer.
+
+        A pod that was replaced since the plan was made is left alone. If a member leads again, the file is
+        removed instead.
+        """
         del memo
-        analysis, planned = self.read(context)[1], record.preconditions["pod"]
-        if uid_of(context, PODS, self.cluster, act.member) != planned:
+        analysis = self.read(context).analysis
+        planned_uid = record.preconditions["pod"]
+        if uid_of(context, PODS, self.cluster, act.member) != planned_uid:
             return
-        if not (leader := analysis.leader):
+        leader = analysis.leader
+        if not leader:
             self.require_majority_lost(context, record, analysis)
-            delete(context, PODS, self.cluster, act.member, planned)
+            delete(context, PODS, self.cluster, act.member, planned_uid)
         else:
             # the majority has returned since an interrupted run, and the file would split the cluster
-            written = next(entry for entry in record.entries if entry.act.kind == Kind.ALONE)
-            Alone(self.cluster).undo(context, written.act, record, written.memo)
+            write_step = next(entry for entry in record.entries if entry.act.kind == Kind.ALONE)
+            Alone(self.cluster).undo(context, write_step.act, record, write_step.memo)
             text = (
                 f"{leader} leads now, so {act.member} is not restarted, and has no raft/peers.json any more"
             )
@@ -112,13 +122,13 @@ class Lead(Wait):
 
     once_unsealed = "it bootstraps the cluster once it is unsealed"
 
-    def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
-        """Whether it still has its data."""
+    def only_needs_unsealing(self, status: Status, analysis: Analysis) -> bool:
+        """Whether unsealing is all that the survivor needs to lead, which is so if it still has its data."""
         del analysis
         return status.initialized
 
     def failure(self, analysis: Analysis, member: str) -> RunFailed:
-        """Points to the server's log."""
+        """Return the error for a survivor that has not become the leader in time."""
         return RunFailed(
             f"{member} does not lead: {analysis.reason}",
             hint=f"kubectl logs {member} -n {self.cluster.namespace} --tail=200",
@@ -130,18 +140,20 @@ class Follow(Base):
     """Waits for an empty member to join. The cluster works without it."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait as long as there is a leader. A member that does not join in time is only reported."""
+        """Wait until the member follows as a voter. On a timeout, or if nobody leads, only warn."""
         del record, memo
-        last = self.wait(
+        failed_state = self.wait(
             context,
             lambda analysis: act.member in analysis.reached,
             hopeless=lambda analysis: not analysis.leader,
         )
-        if last is not None:
-            context.reporter.emit(Warned("heal.not_joined", _why(last[1], act.member)))
+        if failed_state is not None:
+            context.reporter.emit(
+                Warned("heal.not_joined", _why_not_joined(failed_state.analysis, act.member))
+            )
 
 
-def _why(analysis: Analysis, member: str) -> str:
+def _why_not_joined(analysis: Analysis, member: str) -> str:
     if not analysis.leader:
         return f"{member} cannot join yet: {analysis.reason}"
     return f"{member} has not joined yet: {state_of(analysis, member)}"

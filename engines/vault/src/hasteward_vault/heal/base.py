@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from hasteward import (
     Act,
@@ -26,7 +26,13 @@ from hasteward_vault.collect import collect
 from hasteward_vault.evidence import Evidence, Status
 
 POLL_SECONDS = 1.0
-State = tuple[Evidence, Analysis]
+
+
+class State(NamedTuple):
+    """The cluster at one moment: what was read, and what follows from it."""
+
+    evidence: Evidence
+    analysis: Analysis
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,45 +42,48 @@ class Base(StepHandler):
     cluster: ClusterRef
 
     def refused(self, code: str, text: str) -> Refused:
-        """The cluster is not as the plan found it, so nothing (more) is done."""
+        """Build the error that stops a repair because the cluster is no longer as the plan found it."""
         return Refused(text, hint=f"hasteward triage {self.cluster.flags}", code=f"heal.{code}")
 
     def read(self, context: EngineContext) -> State:
         """Read the cluster as it is now."""
         evidence = collect(context, self.cluster)
-        return evidence, analyse(evidence)
+        return State(evidence, analyse(evidence))
 
     def wait(
         self,
         context: EngineContext,
-        holds: Callable[[Analysis], bool],
+        is_done: Callable[[Analysis], bool],
         *,
         hopeless: Callable[[Analysis], bool] = lambda _analysis: False,
     ) -> State | None:
-        """Poll until `holds` is true and return None; on a timeout or if `hopeless`, the last state."""
+        """Poll the cluster until `is_done` is true, and return None.
+
+        On a timeout, or as soon as `hopeless` is true, give up and return the last state that was read.
+        """
         deadline = context.clock.monotonic() + context.tuning.heal_seconds
         while True:
             evidence, analysis = self.read(context)
-            if holds(analysis):
+            if is_done(analysis):
                 return None
             if hopeless(analysis) or context.clock.monotonic() > deadline:
-                return evidence, analysis
+                return State(evidence, analysis)
             context.clock.sleep(POLL_SECONDS)
 
-    def read_led(self, context: EngineContext) -> State:
+    def read_with_leader(self, context: EngineContext) -> State:
         """Read the cluster. Raises Refused if no member is proven to lead."""
         evidence, analysis = self.read(context)
         self.require_leader(analysis)
-        return evidence, analysis
+        return State(evidence, analysis)
 
     def require_leader(self, analysis: Analysis) -> None:
-        """Raises Refused if no member is proven to lead."""
+        """Raise Refused if no member is proven to lead."""
         if not analysis.leader:
             text = f"the cluster has changed since the plan was made: {analysis.reason}"
             raise self.refused("no_leader", text)
 
-    def require_unwell(self, analysis: Analysis, member: str) -> None:
-        """Raises Refused if the member leads or follows."""
+    def require_not_recovered(self, analysis: Analysis, member: str) -> None:
+        """Raise Refused if the member leads or follows, so that a recovered member is not repaired."""
         if takes_part(analysis, member):
             raise self.refused("member_well", f"{member} leads or follows again, so it is left alone")
 
@@ -86,27 +95,30 @@ class Wait(Base):
     once_unsealed: ClassVar[str]
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until the member takes part. Raises `failure` on a timeout, unless it is only sealed."""
+        """Wait until the member leads or follows.
+
+        A timeout raises the error from `failure`, but only warns if the member just needs to be unsealed.
+        """
         del record, memo
-        last = self.wait(context, lambda analysis: takes_part(analysis, act.member))
-        if last is None:
+        failed_state = self.wait(context, lambda analysis: takes_part(analysis, act.member))
+        if failed_state is None:
             return
-        evidence, analysis = last
+        evidence, analysis = failed_state
         if evidence.member(act.member) is None:
             raise Overtaken(
                 f"{act.member} is no longer a member", hint=f"hasteward triage {self.cluster.flags}"
             )
         status = status_of(evidence.member(act.member))
-        if status is None or not status.sealed or not self.lacks_only_keys(status, analysis):
+        if status is None or not status.sealed or not self.only_needs_unsealing(status, analysis):
             raise self.failure(analysis, act.member)
         context.reporter.emit(Warned("heal.sealed", f"{act.member} is sealed; {self.once_unsealed}"))
 
-    def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
+    def only_needs_unsealing(self, status: Status, analysis: Analysis) -> bool:
         """Whether a sealed member only needs to be unsealed."""
         raise NotImplementedError
 
     def failure(self, analysis: Analysis, member: str) -> RunFailed:
-        """The error after a timeout."""
+        """Return the error to raise if the member neither leads nor follows in time."""
         raise NotImplementedError
 
 
@@ -116,13 +128,15 @@ def takes_part(analysis: Analysis, member: str) -> bool:
 
 
 def state_of(analysis: Analysis, member: str) -> str:
-    """The evidence about a member, and what is unknown of it."""
-    found = analysis.assessment(member)
-    return "; ".join((*found.evidence, *found.missing)) if found is not None else "it does not exist"
+    """Describe a member on one line: the evidence about it, and what is unknown."""
+    assessment = analysis.assessment(member)
+    if assessment is None:
+        return "it does not exist"
+    return "; ".join(assessment.evidence + assessment.missing)
 
 
 def uid_of(context: EngineContext, resource: Resource, cluster: ClusterRef, name: str) -> str:
-    """The object's uid; empty if it does not exist."""
+    """Return the uid of a Kubernetes object, or "" if it does not exist."""
     try:
         return str(context.kubernetes.get(resource, cluster.namespace, name)["metadata"].get("uid", ""))
     except ApiNotFound:
@@ -130,7 +144,7 @@ def uid_of(context: EngineContext, resource: Resource, cluster: ClusterRef, name
 
 
 def delete(context: EngineContext, resource: Resource, cluster: ClusterRef, name: str, uid: str) -> None:
-    """Delete the object if its uid is still `uid`."""
+    """Delete a Kubernetes object if it still has this `uid`, so that a replacement is never deleted."""
     if not uid or uid_of(context, resource, cluster, name) != uid:
         return
     context.check_lease()

@@ -55,25 +55,26 @@ _REFUSED = re.compile(r"\bCode: (400|403|413)\.")
 def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
-    """Check, show the plan, keep the live data, install the snapshot and wait."""
-    planned, restores = prepare(context, cluster, source, options), restores_on_lease(context, cluster)
+    """Restore a snapshot: check, get the plan approved, keep the live data, install, and wait for health."""
+    planned = prepare(context, cluster, source, options)
+    restores = restores_on_lease(context, cluster)
     if not context.approve(replace(planned.plan, after=restores.last)):
         return RestoreOutcome(planned_only=True)
     restores_on_lease(context, cluster).require_unchanged(restores)
     end_orphans(context, planned.pod)
     with temporary_spool() as spool:
         snapshot = spool.read_ahead(as_taken(source))
-        # the question may have been open for long
+        # Check again, because the confirmation prompt may have been open for a long time.
         target = prepare(context, cluster, source, options)
         if (target.leader, target.differences) != (planned.leader, planned.differences):
             raise outdated(f"leader, id or seal of {cluster} have changed")
-        kept = _keep(context, target)
+        kept = _keep_live_data(context, target)
         record_on_lease(context, cluster, restores.swapped(context.run.id, context.run.job))
         context.check_lease()
         context.reporter.emit(PhaseStarted("restore", f"installing the snapshot through {target.leader}"))
         _install(context, target, snapshot)
     context.reporter.emit(StepDone("restore", "the server has installed the snapshot"))
-    check = _wait(context, cluster, target)
+    check = _wait_until_healthy(context, cluster, target)
     return RestoreOutcome(
         restored=(f"Raft entry {target.index}",),
         kept=kept,
@@ -84,7 +85,11 @@ def restore(
     )
 
 
-def _keep(context: EngineContext, target: Target) -> tuple[str, ...]:
+def _keep_live_data(context: EngineContext, target: Target) -> tuple[str, ...]:
+    """Save the live data as a snapshot on the leader's volume, and return its name, ``MEMBER:PATH``.
+
+    Returns no name if the live data is not to be kept.
+    """
     if not target.kept:
         return ()
     argv = script(KEEP, *target.access.arguments, target.kept)
@@ -107,6 +112,11 @@ def _delete_kept(context: EngineContext, target: Target) -> None:
 
 
 def _install(context: EngineContext, target: Target, snapshot: Iterable[bytes]) -> None:
+    """Upload the snapshot to the leader, which installs it.
+
+    Only an explicit refusal by the server proves that the old data is still live; its kept copy is then
+    deleted. After any other failure the server may have installed the snapshot, so the copy stays.
+    """
     argv = script(RESTORE, *target.access.arguments_beside_data, "-force" if target.differences else "")
     try:
         upload(
@@ -122,26 +132,28 @@ def _install(context: EngineContext, target: Target, snapshot: Iterable[bytes]) 
         if error.code != _CLI_FAILED:
             raise
         if not _REFUSED.search(error.message):
-            error.hint = _either(target)
+            error.hint = _unknown_outcome_hint(target)
             raise
         _delete_kept(context, target)
         raise RunFailed(
             f"{error.message}; the old data is still live",
-            hint=_hint(error),
+            hint=_refusal_hint(error),
             code=error.code,
         ) from error
     except HastewardError as error:
-        error.hint = _either(target)
+        error.hint = _unknown_outcome_hint(target)
         raise
 
 
-def _either(target: Target) -> str:
+def _unknown_outcome_hint(target: Target) -> str:
+    """Return the hint for a failure after which it is unknown whether the snapshot was installed."""
     kept = "; the kept file stays" if target.kept else ""
-    look = f"run hasteward triage {target.flags} and check the data"
-    return f"either the old or the new data is live: {look}{kept}"
+    advice = f"run hasteward triage {target.flags} and check the data"
+    return f"either the old or the new data is live: {advice}{kept}"
 
 
-def _hint(error: HastewardError) -> str:
+def _refusal_hint(error: HastewardError) -> str:
+    """Return the hint for a snapshot that the server has refused."""
     if "permission denied" in error.message:
         return "this policy allows it: hasteward get file deploy/vault/repair.hcl"
     if "could not verify hash file" in error.message:
@@ -150,36 +162,43 @@ def _hint(error: HastewardError) -> str:
 
 
 def as_taken(source: RestoreSource) -> Iterator[bytes]:
-    """The snapshot in gzip, as the server expects it. Its end is sent only once all of it is verified."""
-    return _compressed(_withhold_sums(_chunks(source)))
+    """Return the stored snapshot as the gzip stream that the server expects.
+
+    Its end is sent only once all of it is verified, so that the server cannot install a damaged snapshot.
+    """
+    return _gzip_wrapped(_withhold_sums(_chunks(source)))
 
 
 def _chunks(source: RestoreSource) -> Iterator[memoryview]:
+    """Yield the bytes of the backup's Raft section."""
     for _, pieces in source.read([_SECTION]):
         yield from pieces
 
 
 def _withhold_sums(chunks: Iterable[memoryview]) -> Iterator[bytes | memoryview]:
-    """Pass everything before SHA256SUMS on at once, and the rest after the whole archive was verified."""
+    """Yield everything before SHA256SUMS at once, and the rest after the whole archive was verified.
+
+    No server installs an archive that lacks its checksums, so a damaged snapshot never goes live.
+    """
     archive = Archive()
     held = bytearray()
     for chunk in chunks:
-        begin = archive.length
+        chunk_offset = archive.length
         with unproven_if_damaged("the stored snapshot"):
             archive.feed(chunk)
         if not archive.proof_offset:
             yield chunk
             continue
-        free = max(0, archive.proof_offset - begin)
-        if free and not held:
-            yield chunk[:free]
-        held += chunk[free if not held else 0 :]
+        bytes_before_sums = 0 if held else max(0, archive.proof_offset - chunk_offset)
+        if bytes_before_sums:
+            yield chunk[:bytes_before_sums]
+        held += chunk[bytes_before_sums:]
     with unproven_if_damaged("the stored snapshot"):
         archive.conclude()
     yield bytes(held)
 
 
-def _compressed(chunks: Iterable[bytes | memoryview]) -> Iterator[bytes]:
+def _gzip_wrapped(chunks: Iterable[bytes | memoryview]) -> Iterator[bytes]:
     """Wrap the archive in gzip, as the server expects. Without compression: its data is encrypted."""
     packer = zlib.compressobj(level=0, wbits=31)
     for chunk in chunks:
@@ -189,22 +208,26 @@ def _compressed(chunks: Iterable[bytes | memoryview]) -> Iterator[bytes]:
     yield packer.flush()
 
 
-def _wait(context: EngineContext, cluster: ClusterRef, target: Target) -> str:
-    """Wait until every member that was healthy before is unsealed and follows the leader."""
+def _wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: Target) -> str:
+    """Wait until every member that was healthy before is unsealed and follows the leader.
+
+    Returns a sentence for the outcome's list of checks. If the restored data does not know our token, no
+    leader can be proven; that is only a warning.
+    """
     deadline = context.clock.monotonic() + context.tuning.heal_seconds
     while True:
         evidence = collect(context, cluster)
         analysis = analyse(evidence)
-        lacking = _unhealthy(evidence, analysis, target)
-        if lacking == analysis.reason and lacks_token(evidence):
+        problem = _why_unhealthy(evidence, analysis, target)
+        if problem == analysis.reason and lacks_token(evidence):
             text = "the restored cluster does not accept the token, so its leader is unknown"
             context.reporter.emit(Warned("restore.token", f"{text}; its members are unsealed; {NEW_TOKEN}"))
             return text
-        if not lacking:
+        if not problem:
             return f"{analysis.leader} leads, and every member that was healthy before follows it"
         if context.clock.monotonic() > deadline:
             raise RunFailed(
-                f"the snapshot is installed, but the cluster is not healthy: {lacking}",
+                f"the snapshot is installed, but the cluster is not healthy: {problem}",
                 hint=f"unseal the members with the unseal keys of the snapshot, then: hasteward triage"
                 f" {cluster.flags}",
                 code="restore.not_standing",
@@ -212,12 +235,13 @@ def _wait(context: EngineContext, cluster: ClusterRef, target: Target) -> str:
         context.clock.sleep(_POLL_SECONDS)
 
 
-def _unhealthy(evidence: Evidence, analysis: Analysis, target: Target) -> str:
-    sealed = [
-        member.name
-        for member in evidence.members
-        if member.name in target.well and ((status := status_of(member)) is None or status.sealed)
-    ]
+def _why_unhealthy(evidence: Evidence, analysis: Analysis, target: Target) -> str:
+    """Return why the cluster is not yet as healthy as before the restore, or "" if it is."""
+    sealed = []
+    for member in evidence.members:
+        status = status_of(member)
+        if member.name in target.healthy_before and (status is None or status.sealed):
+            sealed.append(member.name)
     if sealed:
         return f"{', '.join(sealed)} {'is' if len(sealed) == 1 else 'are'} sealed or cannot be read"
     if not analysis.leader:
@@ -225,6 +249,6 @@ def _unhealthy(evidence: Evidence, analysis: Analysis, target: Target) -> str:
     behind = [
         assessment.member
         for assessment in analysis.assessments
-        if assessment.member in target.well and assessment.health.value != "healthy"
+        if assessment.member in target.healthy_before and assessment.health.value != "healthy"
     ]
     return f"{', '.join(behind)} does not follow {analysis.leader}" if behind else ""

@@ -25,7 +25,7 @@ from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import ask
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence, Raft, Status
-from hasteward_vault.facts.answers import parse_volume
+from hasteward_vault.facts.answers import LS_SIZE_COLUMN, parse_volume
 from hasteward_vault.facts.formatting import MIB
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import STORED, TEMPORARY
@@ -35,9 +35,11 @@ from hasteward_vault.resources import DUMP_FORMAT, KEPT_PREFIX, pod_of
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where and how to restore. `well` are the members that were healthy before; `kept` is empty for none.
+    """Where and how to restore.
 
-    `flags` select the cluster in commands.
+    `flags` select the cluster in commands. `index` is the snapshot's last Raft entry. `kept` is the file for
+    the live data; "" if that is not kept. `differences` between the snapshot's cluster and the live cluster
+    were accepted with ``--force``.
     """
 
     leader: str
@@ -47,43 +49,44 @@ class Target:
     index: int
     kept: str
     differences: tuple[str, ...]
-    well: tuple[str, ...]
+    healthy_before: tuple[str, ...]
     plan: Plan
 
 
 def prepare(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> Target:
-    """Run all checks and build the plan."""
+    """Run all checks before a restore, and return its target with the plan. Raises Refused if one fails."""
     manifest = source.manifest
     _check_source(cluster, manifest, options)
     evidence = collect(context, cluster)
     analysis = analyse(evidence)
-    leader, status, raft = _leader(cluster, evidence, analysis)
-    found = differences(manifest.catalog.get("identity") or {}, status)
-    if found and not options.force:
+    leader, status, raft = _require_leader(cluster, evidence, analysis)
+    mismatches = differences(manifest.catalog.get("identity") or {}, status)
+    if mismatches and not options.force:
         raise Refused(
-            f"the snapshot does not match this cluster: {'; '.join(found)}",
+            f"the snapshot does not match this cluster: {'; '.join(mismatches)}",
             hint=f"--force installs it anyway; afterwards only the unseal keys of {manifest.started}"
             " unseal the cluster",
             code="restore.other_cluster",
         )
     folder = evidence.stateful_set.data
-    kept = _free_file(context, leader, folder) if options.keep_old else ""
+    kept_file = _unused_kept_path(context, leader, folder) if options.keep_old else ""
     pod = pod_of(cluster, leader.name, evidence.stateful_set.container)
-    _check_space(cluster, leader, manifest, _stored(context, pod, folder) if kept else 0)
+    kept_bytes = _live_data_size(context, pod, folder) if kept_file else 0
+    _check_space(cluster, leader, manifest, kept_bytes)
     _check_temporary(context, pod, manifest)
     index = int(manifest.catalog.get("index") or 0)
-    words = RestoreFacts(
+    facts = RestoreFacts(
         snapshot=source.snapshot_id,
         taken=manifest.started,
         index=index,
         live_index=status.committed,
         leader=leader.name,
         size=manifest.size,
-        kept=kept,
-        differences=found,
-        notes=tuple(_notes(manifest, analysis, raft)),
+        kept=kept_file,
+        differences=mismatches,
+        notes=tuple(_plan_notes(manifest, analysis, raft)),
     )
     return Target(
         leader=leader.name,
@@ -91,21 +94,27 @@ def prepare(
         pod=pod,
         access=access(context, cluster),
         index=index,
-        kept=kept,
-        differences=found,
-        well=tuple(a.member for a in analysis.assessments if a.health is Health.HEALTHY),
-        plan=restore_plan(cluster, words),
+        kept=kept_file,
+        differences=mismatches,
+        healthy_before=tuple(
+            assessment.member for assessment in analysis.assessments if assessment.health is Health.HEALTHY
+        ),
+        plan=restore_plan(cluster, facts),
     )
 
 
-def _free_file(context: EngineContext, leader: MemberEvidence, folder: str) -> str:
-    """An earlier restore may have had the same time."""
+def _unused_kept_path(context: EngineContext, leader: MemberEvidence, folder: str) -> str:
+    """Return an unused path on the leader's volume for the snapshot that keeps the live data.
+
+    It is named after the run's start time, plus the run's id if an earlier restore had the same time.
+    """
     stem = f"{folder}/{KEPT_PREFIX}{context.run.job}"
     taken = any(file.startswith(stem) for file in leader.kept)
     return f"{stem}-{context.run.id}.snap" if taken else f"{stem}.snap"
 
 
 def _check_source(cluster: ClusterRef, manifest: Manifest, options: RestoreOptions) -> None:
+    """Raise Refused unless the backup is a Raft snapshot, and all of it is to be restored."""
     if manifest.format != DUMP_FORMAT or manifest.section("raft") is None:
         raise Refused(
             f"the snapshot is in format {manifest.format or '(none)'!r};"
@@ -121,9 +130,10 @@ def _check_source(cluster: ClusterRef, manifest: Manifest, options: RestoreOptio
         )
 
 
-def _leader(
+def _require_leader(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis
 ) -> tuple[MemberEvidence, Status, Raft]:
+    """Return the proven leader with its status and Raft configuration. Raises Refused if there is none."""
     leader = evidence.member(analysis.leader)
     status, raft = status_of(leader), raft_of(leader)
     if leader is None or status is None or raft is None:
@@ -137,52 +147,62 @@ def _leader(
 
 
 def differences(identity: Mapping[str, Any], status: Status) -> tuple[str, ...]:
-    """How the snapshot's cluster differs from the live one. Any difference needs ``--force``."""
+    """Describe how the snapshot's cluster differs from the live one. Any difference needs ``--force``."""
     compared = (
         ("cluster id", identity.get("cluster_id"), status.cluster_id),
         ("seal type", identity.get("seal_type"), status.seal),
         ("unseal key shares", identity.get("shares"), status.shares),
         ("unseal key threshold", identity.get("threshold"), status.threshold),
     )
-    return tuple(
-        f"its {what} is {have if have not in (None, '') else 'not recorded'}, that of the live cluster is"
-        f" {live}"
-        for what, have, live in compared
-        if have != live
-    )
+    descriptions = []
+    for what, recorded, live in compared:
+        if recorded != live:
+            shown = "not recorded" if recorded in (None, "") else recorded
+            descriptions.append(f"its {what} is {shown}, that of the live cluster is {live}")
+    return tuple(descriptions)
 
 
-def _notes(manifest: Manifest, analysis: Analysis, raft: Raft) -> list[str]:
+def _plan_notes(manifest: Manifest, analysis: Analysis, raft: Raft) -> list[str]:
+    """Return the notes of the restore plan: what the user should know before confirming it."""
     notes = []
-    then = (manifest.catalog.get("identity") or {}).get("key_term")
-    if isinstance(raft.key_term, Known) and then is not None and then != raft.key_term.value:
-        notes.append(f"the keyring was rotated since: term {then} in the snapshot, {raft.key_term.value} now")
+    term = (manifest.catalog.get("identity") or {}).get("key_term")
+    if isinstance(raft.key_term, Known) and term is not None and term != raft.key_term.value:
+        notes.append(f"the keyring was rotated since: term {term} in the snapshot, {raft.key_term.value} now")
     if manifest.type == "diverged":
         notes.append(f"the snapshot was taken from {manifest.member}, which was not proven to lead")
-    down = [a.member for a in analysis.assessments if a.health is not Health.HEALTHY]
-    if down:
-        notes.append(f"not healthy now, and not waited for: {', '.join(down)}")
+    unhealthy = [
+        assessment.member for assessment in analysis.assessments if assessment.health is not Health.HEALTHY
+    ]
+    if unhealthy:
+        notes.append(f"not healthy now, and not waited for: {', '.join(unhealthy)}")
     notes.append("leases and tokens issued since the snapshot will be lost")
     return notes
 
 
-def _stored(context: EngineContext, pod: PodRef, folder: str) -> int | None:
-    """The bytes of the live data; None if unknown. The file system may hold much else, as on a hostPath."""
+def _live_data_size(context: EngineContext, pod: PodRef, folder: str) -> int | None:
+    """Return the size of the live ``vault.db`` in bytes, or None if it cannot be read.
+
+    The used space of the file system is no substitute: it may hold much else, as on a hostPath.
+    """
     try:
-        return int(ask(context, pod, STORED, folder)["stored"].text.split()[4])
+        listing = ask(context, pod, STORED, folder)["stored"].text
+        return int(listing.split()[LS_SIZE_COLUMN])
     except (HastewardError, ValueError, LookupError):
         return None
 
 
-def _check_space(cluster: ClusterRef, leader: MemberEvidence, manifest: Manifest, kept: int | None) -> None:
-    """The snapshot and the `kept` bytes must fit on the leader's volume: a full volume stops the server.
+def _check_space(
+    cluster: ClusterRef, leader: MemberEvidence, manifest: Manifest, kept_bytes: int | None
+) -> None:
+    """Raise Refused unless the snapshot and the kept copy of the live data fit on the leader's volume.
 
-    If they are unknown, everything on the file system counts.
+    A full volume stops the server. If `kept_bytes` is None (unknown), all used space counts as live data.
     """
     match leader.volume:
         case Known(volume):
             used = volume.size - volume.free
-            need = manifest.size * 2 + (used if kept is None else min(kept, used)) + 16 * MIB
+            copy_size = used if kept_bytes is None else min(kept_bytes, used)
+            need = manifest.size * 2 + copy_size + 16 * MIB
             if volume.free < need:
                 raise Refused(
                     f"{leader.name} has {size(volume.free)} free on its volume;"
@@ -199,7 +219,10 @@ def _check_space(cluster: ClusterRef, leader: MemberEvidence, manifest: Manifest
 
 
 def _check_temporary(context: EngineContext, pod: PodRef, manifest: Manifest) -> None:
-    """The server unpacks the snapshot into its temporary folder before it installs it."""
+    """Raise Refused unless the server's temporary folder is writable and has room for the snapshot.
+
+    The server unpacks the snapshot there before it installs it.
+    """
     try:
         volume = parse_volume(ask(context, pod, TEMPORARY)["disk"])
     except (HastewardError, ValueError, KeyError) as error:

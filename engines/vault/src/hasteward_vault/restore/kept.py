@@ -28,8 +28,12 @@ _FILE = re.compile(
 
 
 def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, PodRef]:
-    """Each is named ``MEMBER:PATH``. Raises RunFailed if a volume cannot be read."""
-    evidence, kept = collect(context, cluster), {}
+    """Return the snapshots of replaced data that restores have kept, each with the pod that has it.
+
+    They are named ``MEMBER:PATH``. Raises RunFailed if a volume cannot be read.
+    """
+    evidence = collect(context, cluster)
+    kept = {}
     runs = {entry.when: entry.run for entry in reversed(restores_on_lease(context, cluster).entries)}
     for member in evidence.members:
         if not isinstance(member.volume, Known):
@@ -38,8 +42,12 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
                 hint=f"hasteward triage {cluster.flags}",
                 code="vault.ask",
             )
-        for file in filter(None, map(_FILE.fullmatch, member.kept)):
-            name, run = f"{member.name}:{file['path']}", file["run"] or runs.get(file["job"], "")
+        for description in member.kept:
+            file = _FILE.fullmatch(description)
+            if file is None:
+                continue
+            name = f"{member.name}:{file['path']}"
+            run = file["run"] or runs.get(file["job"], "")
             kind = KeptKind.LEFTOVER if file["part"] else KeptKind.REPLACED
             data = KeptData(name, f"cluster {cluster.name}", run, file["job"], kind, int(file["size"]))
             kept[data] = pod_of(cluster, member.name, evidence.stateful_set.container)
@@ -47,11 +55,12 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-    """Delete the files, if all are still there."""
+    """Delete the chosen kept snapshots. If one of them no longer exists, none is deleted."""
     kept = find_kept(context, cluster)
     require_listed(chosen, kept)
     for data in chosen:
-        delete_file(context, kept[data], data.name.partition(":")[2])
+        _, _, path = data.name.partition(":")
+        delete_file(context, kept[data], path)
 
 
 def delete_file(context: EngineContext, pod: PodRef, path: str) -> None:
