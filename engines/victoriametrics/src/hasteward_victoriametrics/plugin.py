@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from hasteward import Check, ClusterRef, EngineContext, FoundCluster, NativeOutcome, OptionSpec, Reading
 
 _RIGHTS = (Right("list", "", "pods"), Right("get", "", "pods", "exec"), Right("create", "", "pods", "exec"))
-_ALONE = Unsupported("a VictoriaMetrics server has no other member to compare it with")
+_SINGLE_SERVER = Unsupported("a VictoriaMetrics server has no other member to compare it with")
 
 
 class VictoriaMetricsEngine(EngineSpec):
@@ -19,13 +19,13 @@ class VictoriaMetricsEngine(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Name, capabilities and permissions of the engine."""
+        """Return the engine's name, capabilities and required permissions."""
         return EngineInfo(
             name=NAME,
             title="VictoriaMetrics, through vmbackup",
             kind="VictoriaMetrics",
             capabilities={
-                **dict.fromkeys((Capability.TRIAGE, Capability.PLAN, Capability.HEAL), _ALONE),
+                **dict.fromkeys((Capability.TRIAGE, Capability.PLAN, Capability.HEAL), _SINGLE_SERVER),
                 Capability.DUMP: Unsupported(
                     "it uses no repository; use backup --method native, and vmrestore"
                 ),
@@ -41,12 +41,12 @@ class VictoriaMetricsEngine(EngineSpec):
 
     @hookimpl
     def options(self) -> tuple[OptionSpec, ...]:
-        """Where the server and its backups are."""
+        """Declare the options that say where the server and its backups are."""
         return OPTIONS
 
     @hookimpl
     def commands(self) -> tuple[CommandSpec, ...]:
-        """The restore, which reads no restic repository."""
+        """Declare ``vmrestore``. It is a command of its own because it reads no restic repository."""
         return (
             CommandSpec(
                 "vmrestore",
@@ -61,7 +61,7 @@ class VictoriaMetricsEngine(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """Every StatefulSet with the engine's label."""
+        """List every StatefulSet that has the engine's label."""
         from hasteward_victoriametrics.collect.clusters import discover
 
         return discover(context, namespace)

@@ -60,8 +60,9 @@ OPTIONS = (
 
 
 def destination(context: EngineContext) -> str:
-    """The value of ``--vm-destination``. Raises InvalidInput if it is missing."""
-    if not (given := context.options.get("vm_destination")):
+    """Return the value of ``--vm-destination``. Raises InvalidInput if it is missing."""
+    given = context.options.get("vm_destination")
+    if not given:
         raise InvalidInput(
             "--vm-destination is required",
             hint="add --vm-destination fs:///DIR, or the URL of a bucket",
@@ -71,5 +72,5 @@ def destination(context: EngineContext) -> str:
 
 
 def folder(context: EngineContext, cluster: ClusterRef) -> str:
-    """The URL below which this cluster's backups are, so that clusters can share a destination."""
+    """Return the URL of this cluster's own folder of backups, which lets clusters share a destination."""
     return f"{destination(context)}/{cluster.namespace}/{cluster.name}"

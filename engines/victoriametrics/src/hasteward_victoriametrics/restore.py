@@ -1,4 +1,4 @@
-"""``hasteward vmrestore``: a backup into an empty directory, because vmrestore deletes what is there."""
+"""``hasteward vmrestore``: restores only into an empty directory, as vmrestore deletes what is there."""
 
 from __future__ import annotations
 
@@ -37,15 +37,16 @@ fi
 _LOAD = f"""{_VACANT}shift
 mkdir -p "$stage" && touch "$into/restore-in-progress" && exec "$program" "$@"
 """
-_IN_THE_WAY = "in the way: "
-#: What is there already is of an interrupted `_FINISH` only if it equals the backup; else it is somebody's.
+_CONFLICT_PREFIX = "in the way: "
+#: Moves the staged data into $1. An entry that exists there already counts as the work of an interrupted run
+#: only if it equals the backup. Otherwise it is somebody's data, and the script fails.
 _FINISH = f"""{_VACANT}is_data() {{
   case ${{1##*/}} in '*' | lost+found | flock.lock | restore-in-progress) return 1 ;; esac
 }}
 for entry in "$into"/*; do
   is_data "$entry" || continue
   rmdir "$entry" 2>/dev/null || diff -rq "$entry" "$stage/${{entry##*/}}" >/dev/null 2>&1 ||
-    {{ echo "{_IN_THE_WAY}${{entry##*/}}"; exit 1; }}
+    {{ echo "{_CONFLICT_PREFIX}${{entry##*/}}"; exit 1; }}
 done
 for entry in "$stage"/*; do
   if is_data "$entry" && ! [ -e "$into/${{entry##*/}}" ]; then mv "$entry" "$into/" || exit; fi
@@ -53,16 +54,17 @@ done
 sync "$into" && rm "$into/restore-in-progress" && rm -r "${{stage%/*}}"
 """
 #: clocks that are right may differ by this much
-_SKEW = timedelta(minutes=10)
+_CLOCK_SKEW = timedelta(minutes=10)
 
 
 def restore(command: CommandContext) -> CommandOutcome:
-    """Restore a complete backup. Nothing is replaced, so nothing has to be confirmed."""
+    """Restore a complete backup into an empty directory. Nothing is replaced, so nothing is confirmed."""
     context, cluster = command.context, command.cluster
     into = str(context.options.get("vm_into") or context.options["vm_data_path"])
-    below, place = folder(context, cluster), place_of(context, cluster, "vmrestore")
+    backups_url = folder(context, cluster)
+    place = place_of(context, cluster, "vmrestore")
     vmrestore = Program(context, place, "vmrestore")
-    source = f"{below}/{_chosen(context, cluster, place)}"
+    source = f"{backups_url}/{_choose_backup(context, cluster, place)}"
     _require_vacant(context, place, into)
     step = Step(f"copy {source} to {into}, with vmrestore on {place}", Reversal.REVERSIBLE)
     if not context.approve(Plan(f"restore {cluster} with vmrestore", (step,))):
@@ -73,10 +75,9 @@ def restore(command: CommandContext) -> CommandOutcome:
         vmrestore.run(_LOAD, into, *flags)
         vmrestore.run(_FINISH, into)
     except HastewardError as error:
-        if found := [
-            line.removeprefix(_IN_THE_WAY) for line in vmrestore.log if line.startswith(_IN_THE_WAY)
-        ]:
-            raise _not_empty(place, into, found) from error
+        conflicts = vmrestore.logged_after(_CONFLICT_PREFIX)
+        if conflicts:
+            raise _not_empty_error(place, into, conflicts) from error
         error.hint = f"run it again; no server starts on {into} while a restore is unfinished there"
         raise
     text = (
@@ -87,22 +88,28 @@ def restore(command: CommandContext) -> CommandOutcome:
 
 
 def _require_vacant(context: EngineContext, place: Place, into: str) -> None:
-    if (found := capture(context, place, ["sh", "-c", f"{_VACANT}exit 0", "sh", into])).exit_status:
-        raise _not_empty(place, into, found.stdout.decode("utf-8", "replace").splitlines())
+    """Raise Refused unless the directory `into` is missing, empty, or holds our own unfinished restore."""
+    answer = capture(context, place, ["sh", "-c", f"{_VACANT}exit 0", "sh", into])
+    if answer.exit_status:
+        raise _not_empty_error(place, into, answer.stdout.decode("utf-8", "replace").splitlines())
 
 
-def _not_empty(place: Place, into: str, names: list[str]) -> Refused:
-    there = ", ".join(names[:5])
+def _not_empty_error(place: Place, into: str, names: list[str]) -> Refused:
+    sample = ", ".join(names[:5])
     return Refused(
-        f"{into} on {place} is not an empty directory ({there}), and vmrestore would delete its files",
+        f"{into} on {place} is not an empty directory ({sample}), and vmrestore would delete its files",
         hint="name an empty one with --vm-into, or stop the server and move its data away",
         code="restore.not_empty",
     )
 
 
-def _newest(context: EngineContext, complete: list[str]) -> str:
-    """Names begin with the time. One from the future was made by a wrong clock, and may be of any age."""
-    limit = f"{context.clock.now() + _SKEW:%Y%m%dT%H%M%SZ}"
+def _newest_backup(context: EngineContext, complete: list[str]) -> str:
+    """Return the newest of the `complete` backups, whose names begin with their time and are sorted.
+
+    A backup dated in the future was made with a wrong clock and may be of any age. It is skipped with a
+    warning, unless all backups are dated in the future.
+    """
+    limit = f"{context.clock.now() + _CLOCK_SKEW:%Y%m%dT%H%M%SZ}"
     past = [name for name in complete if name < limit] or complete
     for name in complete[len(past) :]:
         text = f"backup {name} is dated in the future, and is restored only with --vm-backup"
@@ -110,19 +117,24 @@ def _newest(context: EngineContext, complete: list[str]) -> str:
     return past[-1]
 
 
-def _chosen(context: EngineContext, cluster: ClusterRef, place: Place) -> str:
-    """The backup that was named, or else the newest. In a bucket, vmrestore checks that it is complete."""
-    named, complete = str(context.options.get("vm_backup") or ""), complete_backups(context, cluster, place)
-    if named and (complete is None or named in complete):
-        return named
-    if complete and not named:
-        return _newest(context, complete)
-    below = folder(context, cluster)
+def _choose_backup(context: EngineContext, cluster: ClusterRef, place: Place) -> str:
+    """Return the name of the backup to restore: that given with ``--vm-backup``, or else the newest.
+
+    A bucket cannot be listed, so there the name is required, and vmrestore checks that the backup is
+    complete.
+    """
+    requested = str(context.options.get("vm_backup") or "")
+    complete = complete_backups(context, cluster, place)
+    if requested and (complete is None or requested in complete):
+        return requested
+    if complete and not requested:
+        return _newest_backup(context, complete)
+    backups_url = folder(context, cluster)
     if complete is None:
-        hint = f"give it the name of a folder in {below}"
+        hint = f"give it the name of a folder in {backups_url}"
         raise InvalidInput("--vm-backup is required for a bucket", hint=hint, code="setting.missing")
     raise InvalidInput(
-        f"{below} has no complete backup {named}".rstrip(),
+        f"{backups_url} has no complete backup {requested}".rstrip(),
         hint=f"the newest are: {', '.join(complete[-5:])}" if complete else "use -n and -c as for the backup",
         code="snapshot.missing",
     )

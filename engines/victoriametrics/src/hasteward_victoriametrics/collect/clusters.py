@@ -28,30 +28,44 @@ _PREFIX = "clinic.hasteward.prplanit.com/"
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-    """The servers of `namespace`, or of all namespaces for ""."""
-    return list_clusters(context, STATEFUL_SETS, namespace, _found, labels=f"{_PREFIX}engine={NAME}")
+    """List the VictoriaMetrics servers in `namespace`, or in all namespaces if it is empty."""
+    return list_clusters(
+        context, STATEFUL_SETS, namespace, _describe_server, labels=f"{_PREFIX}engine={NAME}"
+    )
 
 
-def _found(body: Json) -> FoundCluster:
-    """Annotations give the options, but cannot point to the pod of somebody else."""
-    found = FoundCluster.of(NAME, STATEFUL_SETS, body)
+def _describe_server(body: Json) -> FoundCluster:
+    """Describe the server of a StatefulSet, with the engine's options from its annotations.
+
+    An annotation cannot set ``pod``, because it could then point to somebody else's pod.
+    """
+    cluster = FoundCluster.of(NAME, STATEFUL_SETS, body)
+    annotated = body["metadata"].get("annotations") or {}
     options: dict[str, Value] = {}
-    for option in (one for one in OPTIONS if not one.verbs and one.name != "pod"):
+    for option in OPTIONS:
+        if option.verbs or option.name == "pod":
+            continue
         key = _PREFIX + option.name.replace("_", "-")
-        if text := (body["metadata"].get("annotations") or {}).get(key):
-            if option.form and not re.fullmatch(option.form, text):
-                return replace(found, problem=f"the annotation {key} is invalid: {option.help}")
-            options[option.name] = tuple(text.split()) if option.kind is Kind.LIST else text
-    return replace(found, options=options, paused=(body.get("spec") or {}).get("replicas") == 0)
+        text = annotated.get(key)
+        if not text:
+            continue
+        if option.form and not re.fullmatch(option.form, text):
+            return replace(cluster, problem=f"the annotation {key} is invalid: {option.help}")
+        options[option.name] = tuple(text.split()) if option.kind is Kind.LIST else text
+    spec = body.get("spec") or {}
+    return replace(cluster, options=options, paused=spec.get("replicas") == 0)
 
 
 def place_of(context: EngineContext, cluster: ClusterRef, program: str) -> Place:
-    """The host, or the container of the one pod: by default that which is named like the program."""
+    """Return where to run `program`: on the ``--via`` host, or in a container of the server's only pod.
+
+    Without ``--container``, that is the pod's only container, or else the container named like the program.
+    """
     if context.via is not None:
         return context.via
     name = str(context.options.get("pod") or cluster.name)
-    everything = context.kubernetes.list(PODS, cluster.namespace)
-    pods = {one["metadata"]["name"]: one for one in everything if name in _names(one)}
+    all_pods = context.kubernetes.list(PODS, cluster.namespace)
+    pods = {pod["metadata"]["name"]: pod for pod in all_pods if name in _selecting_names(pod)}
     if not pods:
         raise InvalidInput(
             f"namespace {cluster.namespace} has no pod named {name}, nor one of such a workload",
@@ -64,9 +78,10 @@ def place_of(context: EngineContext, cluster: ClusterRef, program: str) -> Place
             hint="name each of them with -c, in a run of its own",
             code="pod.not_one",
         )
-    ((name, pod),) = pods.items()
-    containers = [one["name"] for one in pod["spec"]["containers"]]
-    container = context.options.get("container") or (containers[0] if len(containers) == 1 else program)
+    name, pod = pods.popitem()
+    containers = [spec["name"] for spec in pod["spec"]["containers"]]
+    default_container = containers[0] if len(containers) == 1 else program
+    container = context.options.get("container") or default_container
     if container not in containers:
         raise InvalidInput(
             f"pod {name} has no container {container}",
@@ -76,11 +91,14 @@ def place_of(context: EngineContext, cluster: ClusterRef, program: str) -> Place
     return PodRef(cluster.namespace, name, str(container))
 
 
-def _names(pod: Json) -> set[str]:
-    """The names of a pod and of its StatefulSet or Deployment; none if it has ended."""
+def _selecting_names(pod: Json) -> set[str]:
+    """Return the names that select a pod: its own, and its StatefulSet's or Deployment's.
+
+    A pod that has ended has none. The name of a Deployment is that of its ReplicaSet without the hash.
+    """
     if (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}:
         return set()
-    owners = {one["kind"]: one["name"] for one in pod["metadata"].get("ownerReferences") or ()}
+    owners = {owner["kind"]: owner["name"] for owner in pod["metadata"].get("ownerReferences") or ()}
     return {
         pod["metadata"]["name"],
         owners.get("StatefulSet", ""),
