@@ -12,8 +12,9 @@ from hasteward.plugins import Engine
 
 @dataclass(frozen=True, slots=True)
 class FakeEntryPoint:
-    """An entry point that loads `content`: a plugin, its class, or a module. An exception is raised, like a
-    failed import.
+    """An entry point that loads `content`: a plugin, its class, or a module.
+
+    If `content` is an exception, loading raises it, like a failed import.
     """
 
     name: str
@@ -26,7 +27,7 @@ class FakeEntryPoint:
         return f"hasteward_{self.name}.plugin"
 
     def load(self) -> Any:
-        """Return `content`, or raise it."""
+        """Return `content`, or raise it if it is an exception."""
         if isinstance(self.content, BaseException):
             raise self.content
         return self.content

@@ -37,16 +37,19 @@ class Killed(BaseException):
 
 
 def no_fault(_call: str) -> None:
-    """The default of `on_call`."""
+    """Let every call succeed. This is the default of `on_call`."""
 
 
 def asks_api(call: str) -> bool:
-    """Whether the call is a request to the API server, and not part of a stream or of the repository."""
+    """Whether `call` names a request to the API server, such as ``get pods`` or ``exec``.
+
+    The calls of streams and of the repository, such as ``exec.receive``, have no space in their names.
+    """
     return " " in call or call == "exec"
 
 
 def away(call: str) -> HastewardError:
-    """The error that the real port raises if the other side is not reachable."""
+    """Return the error that the real port raises for this call if the other side is unreachable."""
     if call.startswith("exec."):
         return StreamBroken(f"injected: the connection was lost at {call}")
     if asks_api(call) or call == "watch.event":
@@ -57,27 +60,27 @@ def away(call: str) -> HastewardError:
 
 
 def stalled(call: str) -> HastewardError | None:
-    """A stream makes no more progress."""
+    """Return the error of a stream that makes no more progress; None if the call is not part of a stream."""
     return StreamStalled(f"injected: nothing moved at {call}") if call.startswith("exec.") else None
 
 
 def forbidden(call: str) -> HastewardError | None:
-    """403."""
+    """Return the error of an HTTP 403 to inject; None if the call is not an API request."""
     return ApiForbidden(f"injected: not allowed to {call}") if asks_api(call) else None
 
 
 def unauthorized(call: str) -> HastewardError | None:
-    """401."""
+    """Return the error of an HTTP 401 to inject; None if the call is not an API request."""
     return ApiUnauthorized(f"injected: no credentials to {call}") if asks_api(call) else None
 
 
 def conflict(call: str) -> HastewardError | None:
-    """409: the object was changed by another client."""
+    """Return the error of an HTTP 409 (another client changed the object); None if the call is no write."""
     return ApiConflict(f"injected: conflict at {call}") if call.startswith(_WRITES) else None
 
 
 def pod_gone(call: str) -> HastewardError | None:
-    """The pod was deleted before the exec."""
+    """Return the error of an exec in a pod that was deleted; None for any other call."""
     return ApiNotFound("injected: the pod does not exist") if call == "exec" else None
 
 

@@ -36,12 +36,12 @@ class FakeHost:
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ExecStream]:
-        """Run `program`."""
+        """Run the command with the fake `program`, and yield its stream with any matching fault applied."""
         self.on_call("host.run")
         assert stall_seconds > 0
         self.execs += 1
         fault = fault_of(self.faults, argv, self.execs)
-        stream = FakeExec(self._started, host, argv, stdin=True, fault=fault, on_call=self.on_call)
+        stream = FakeExec(self._run_program, host, argv, stdin=True, fault=fault, on_call=self.on_call)
         try:
             yield stream
         finally:
@@ -49,12 +49,9 @@ class FakeHost:
 
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:
-        """Lock the host. The lock ends with the process."""
+        """Hold the host's lock during the ``with`` block. Raises Refused if another run has it."""
         self.on_call("host.lock")
-        readers = [reader for one, reader in self._readers if one == host]
-        if host in self.locked and not (
-            host.reader and readers and all(readers) and host.reader not in readers
-        ):
+        if host in self.locked and not self._may_share_lock(host):
             raise Refused(f"another run of hasteward is working on {host}", code="lock.held")
         self.locked.add(host)
         self._readers.append((host, host.reader))
@@ -62,10 +59,18 @@ class FakeHost:
             yield
         finally:
             self._readers.remove((host, host.reader))
-            if all(one != host for one, _ in self._readers):
+            if all(locked_host != host for locked_host, _ in self._readers):
                 self.locked.discard(host)
 
-    def _started(self, host: HostRef, argv: Sequence[str], stdin: bytes) -> Result:
+    def _may_share_lock(self, host: HostRef) -> bool:
+        """Whether the new run and all holders of the lock only read, each under a different `reader` name."""
+        holders = [reader for locked_host, reader in self._readers if locked_host == host]
+        if not host.reader or not holders:
+            return False
+        return all(holders) and host.reader not in holders
+
+    def _run_program(self, host: HostRef, argv: Sequence[str], stdin: bytes) -> Result:
+        """Call `program`. A missing executable raises DependencyError, as it does on a real host."""
         try:
             return self.program(host, argv, stdin)
         except FileNotFoundError as error:

@@ -32,12 +32,12 @@ __all__ = ["FakeKubernetes", "Loss", "Program", "Result", "StreamFault"]
 Key = tuple[str, str, str]
 _LOGS = Resource("", "v1", "pods/log")
 #: objects per page, as the real client requests them
-_PAGE = 500
+_PAGE_SIZE = 500
 Keys = list[Key]
 
 
-def _nobody(pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
-    """The default program: succeeds without output."""
+def _silent_program(pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
+    """Succeed without output, whatever the command. This is the default `program`."""
     del pod, argv, stdin
     return Result()
 
@@ -52,8 +52,9 @@ class _Change:
     now: Json | None
 
     def seen_by(self, matches: Match) -> tuple[str, Json] | None:
-        """The event for a watch with this selector. If the object no longer matches, it is reported as
-        deleted.
+        """Return the type and object of the event that a watch with this selector gets, or None.
+
+        An object that no longer matches the selector is reported as deleted.
         """
         old = self.before if self.before and matches(_labels(self.before)) else None
         new = self.now if self.now and matches(_labels(self.now)) else None
@@ -78,7 +79,7 @@ class FakeKubernetes:
     `kubelet`, new pods are running at once. `admission` says why a new object is forbidden, "" if it is not.
     """
 
-    program: Program = _nobody
+    program: Program = _silent_program
     on_call: Callable[[str], None] = no_fault
     faults: list[StreamFault] = field(default_factory=list)
     denied: set[tuple[str, str]] = field(default_factory=set)
@@ -112,23 +113,27 @@ class FakeKubernetes:
 
     def get(self, resource: Resource, namespace: str, name: str) -> Json:
         """Read one object."""
-        self._call("get", resource)
+        self._begin_request("get", resource)
         return copy.deepcopy(self._current(resource, namespace, name))
 
     def list(self, resource: Resource, namespace: str, *, labels: str = "") -> list[Json]:
-        """Matching objects, ordered by namespace and name."""
-        self._call("list", resource)
-        return [copy.deepcopy(self.objects[key]) for key in self._matching(resource, namespace, labels)]
+        """Return the objects that match the label selector, ordered by namespace and name."""
+        self._begin_request("list", resource)
+        return [copy.deepcopy(self.objects[key]) for key in self._matching_keys(resource, namespace, labels)]
 
     def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
-        """The same in pages, as it was when the first one was requested."""
-        items, version = self.list(resource, namespace, labels=labels), self.version
-        yield Page(items[:_PAGE], str(version))
-        for start in range(_PAGE, len(items), _PAGE):
-            self._call("list", resource)
+        """Yield the matching objects in pages, as they were when the first page was requested.
+
+        Raises ApiConflict if `compact` has expired that version before a later page.
+        """
+        items = self.list(resource, namespace, labels=labels)
+        version = self.version
+        yield Page(items[:_PAGE_SIZE], str(version))
+        for start in range(_PAGE_SIZE, len(items), _PAGE_SIZE):
+            self._begin_request("list", resource)
             if version < self.forgotten:
                 raise ApiConflict(f"{version} is too old", code="kubernetes.expired")
-            yield Page(items[start : start + _PAGE], str(version))
+            yield Page(items[start : start + _PAGE_SIZE], str(version))
 
     def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
         """Create an object; ApiConflict if it exists."""
@@ -142,7 +147,7 @@ class FakeKubernetes:
 
     def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
         """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
-        self._call("create", resource)
+        self._begin_request("create", resource)
         name = body["metadata"]["name"]
         if (resource.title, namespace, name) in self.objects:
             raise ApiConflict(f"{resource.plural} {name} exists", code="kubernetes.already_exists")
@@ -151,20 +156,20 @@ class FakeKubernetes:
 
     def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Replace an object; ApiConflict if the resourceVersion is not the current one."""
-        self._call("replace", resource)
+        self._begin_request("replace", resource)
         current = self._current(resource, namespace, name)
         if body["metadata"].get("resourceVersion") != current["metadata"]["resourceVersion"]:
             raise ApiConflict(f"{resource.plural} {name} was changed meanwhile")
-        return self._write("replace", resource, (namespace, name), body)
+        return self._update("replace", resource, namespace, name, body)
 
     def patch(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Apply a merge patch; a resourceVersion in it must be the current one."""
-        self._call("patch", resource)
+        self._begin_request("patch", resource)
         current = self._current(resource, namespace, name)
         expected = (body.get("metadata") or {}).get("resourceVersion")
         if expected not in {None, current["metadata"]["resourceVersion"]}:
             raise ApiConflict(f"{resource.plural} {name} was changed meanwhile")
-        return self._write("patch", resource, (namespace, name), _merge(current, body))
+        return self._update("patch", resource, namespace, name, _merge_patch(current, body))
 
     def delete(
         self,
@@ -181,7 +186,7 @@ class FakeKubernetes:
         """
         del orphan
         assert grace != 0
-        self._call("delete", resource)
+        self._begin_request("delete", resource)
         self._current(resource, namespace, name)
         self.writes.append(f"delete {resource.plural} {name}")
         self._drop((resource.title, namespace, name))
@@ -189,19 +194,21 @@ class FakeKubernetes:
     def watch(
         self, resource: Resource, namespace: str, *, since: str, seconds: int, labels: str = ""
     ) -> Iterator[Json]:
-        """The events after `since`, and those that happen while virtual time passes."""
-        self._call("watch", resource)
+        """Return the events after resourceVersion `since`, and those of the next `seconds` of virtual
+        time.
+        """
+        self._begin_request("watch", resource)
         assert seconds > 0
         if since and int(since) < self.forgotten:
             raise ApiConflict(f"{since} is too old", code="kubernetes.expired")
         return self._events(resource, namespace, since, seconds, labels)
 
     def log(self, pod: PodRef, *, previous: bool = False, lines: int = 500) -> str:
-        """The last lines of the container's entry in `logs`; "" if there is none."""
-        self._call("get", _LOGS)
+        """Return the last lines of the container's entry in `logs`; "" if there is none."""
+        self._begin_request("get", _LOGS)
         self._current(PODS, pod.namespace, pod.name)
-        said = self.logs.get((pod.name, pod.container, previous), "")
-        return "".join(said.splitlines(keepends=True)[-lines:])
+        text = self.logs.get((pod.name, pod.container, previous), "")
+        return "".join(text.splitlines(keepends=True)[-lines:])
 
     def may(
         self,
@@ -212,7 +219,7 @@ class FakeKubernetes:
         *,
         name: str = "",
     ) -> bool:
-        """Whether the right is not in `denied`."""
+        """Answer a permission check: everything is allowed that is not in `denied`."""
         self.on_call(f"may {verb} {resource.plural} {name}".rstrip())
         kind = f"{resource.plural}/{subresource}" if subresource else resource.plural
         return (verb, kind) not in self.denied
@@ -221,12 +228,12 @@ class FakeKubernetes:
     def exec(
         self, pod: PodRef, argv: Sequence[str], *, stdin: bool, stall_seconds: float
     ) -> Iterator[ExecStream]:
-        """Run `program`."""
+        """Run the command with the fake `program`, and yield its stream with any matching fault applied."""
         self.on_call("exec")
         assert stall_seconds > 0
-        self._check("get", "pods/exec")
-        self._check("create", "pods/exec")
-        self._check_container(pod)
+        self._require_permission("get", "pods/exec")
+        self._require_permission("create", "pods/exec")
+        self._require_container(pod)
         self.execs += 1
         fault = fault_of(self.faults, argv, self.execs)
         stream = FakeExec(self.program, pod, argv, stdin=stdin, fault=fault, on_call=self.on_call)
@@ -237,96 +244,124 @@ class FakeKubernetes:
 
     # -- internals ---------------------------------------------------------------------------------------
 
-    def _call(self, verb: str, resource: Resource) -> None:
+    def _begin_request(self, verb: str, resource: Resource) -> None:
+        """Report a request to `on_call`, which may inject a failure, and check that it is permitted."""
         self.on_call(f"{verb} {resource.plural}")
-        self._check("update" if verb == "replace" else verb, resource.plural)
+        self._require_permission("update" if verb == "replace" else verb, resource.plural)
 
-    def _check(self, verb: str, what: str) -> None:
-        if (verb, what) in self.denied:
-            raise ApiForbidden(f"not allowed to {verb} {what}", hint=f"grant: {verb} {what}")
+    def _require_permission(self, verb: str, plural: str) -> None:
+        if (verb, plural) in self.denied:
+            raise ApiForbidden(f"not allowed to {verb} {plural}", hint=f"grant: {verb} {plural}")
 
-    def _check_container(self, pod: PodRef) -> None:
-        if not any(key[0] == PODS.title for key in self.objects):
+    def _require_container(self, pod: PodRef) -> None:
+        """Raise as an exec does if the pod or its container is missing, unless the test has no pods at
+        all.
+        """
+        if not any(kind == PODS.title for kind, _, _ in self.objects):
             return
-        found = self.objects.get((PODS.title, pod.namespace, pod.name))
-        if found is None:
+        body = self.objects.get((PODS.title, pod.namespace, pod.name))
+        if body is None:
             raise ApiNotFound(f"pod {pod} does not exist")
-        containers = [each["name"] for each in (found.get("spec") or {}).get("containers") or []]
+        spec = body.get("spec") or {}
+        containers = [container["name"] for container in spec.get("containers") or []]
         if containers and pod.container not in containers:
             raise InvalidInput(f"pod {pod} has no container {pod.container}", code="kubernetes.exec_refused")
 
     def _current(self, resource: Resource, namespace: str, name: str) -> Json:
+        """Return the stored object itself, not a copy. Raises ApiNotFound if there is none."""
         try:
             return self.objects[_parent(resource).title, namespace, name]
         except KeyError:
             raise ApiNotFound(f"{resource.plural} {namespace}/{name} does not exist") from None
 
-    def _matching(self, resource: Resource, namespace: str, labels: str) -> Keys:
+    def _matching_keys(self, resource: Resource, namespace: str, labels: str) -> Keys:
+        """Return the sorted keys of the objects that match the selector. An empty `namespace` means all."""
         matches = parse(labels)
         return sorted(
             key
             for key, body in self.objects.items()
-            if key[0] == resource.title and namespace in {"", key[1]} and matches(_labels(body))
+            if _is_in_scope(key, resource, namespace) and matches(_labels(body))
         )
 
-    def _write(
-        self, verb: str, resource: Resource, where: tuple[str, str], wanted: Mapping[str, Any]
+    def _update(
+        self, verb: str, resource: Resource, namespace: str, name: str, wanted: Mapping[str, Any]
     ) -> Json:
-        """Store an object, but keep the fields that the server owns. An update without changes
-        has no effect.
+        """Update an object or one subresource of it, but keep the fields that the server owns.
+
+        An update without changes makes no new resourceVersion.
         """
-        key = (_parent(resource).title, *where)
+        key = (_parent(resource).title, namespace, name)
         current = self.objects[key]
         _, _, subresource = resource.plural.partition("/")
-        new = current | {subresource: wanted.get(subresource)} if subresource else dict(wanted)
-        new["metadata"] = new["metadata"] | {
-            name: current["metadata"][name] for name in ("uid", "resourceVersion", "name")
-        }
-        self.writes.append(f"{verb} {resource.plural} {where[1]}")
-        return copy.deepcopy(current) if new == current else self._store(key, new)
+        if subresource:
+            new = current | {subresource: wanted.get(subresource)}
+        else:
+            new = dict(wanted)
+        server_fields = {owned: current["metadata"][owned] for owned in ("uid", "resourceVersion", "name")}
+        new["metadata"] = new["metadata"] | server_fields
+        self.writes.append(f"{verb} {resource.plural} {name}")
+        if new == current:
+            return copy.deepcopy(current)
+        return self._store(key, new)
 
     def _store(self, key: Key, body: Mapping[str, Any]) -> Json:
+        """Store a copy of the object with a uid and a new resourceVersion, and record that for watches."""
         self.version += 1
         old = self.objects.get(key)
-        kept: Json = copy.deepcopy(dict(body))
-        meta = kept.setdefault("metadata", {})
-        if key[1]:
-            meta["namespace"] = key[1]
+        stored: Json = copy.deepcopy(dict(body))
+        meta = stored.setdefault("metadata", {})
+        _, namespace, _ = key
+        if namespace:
+            meta["namespace"] = namespace
         uid = old["metadata"]["uid"] if old else str(uuid.uuid5(uuid.NAMESPACE_URL, f"{key} {self.version}"))
         meta["uid"] = uid
         meta["resourceVersion"] = str(self.version)
-        self.objects[key] = kept
-        self.history.append(_Change(self.version, key, old, kept))
-        return copy.deepcopy(kept)
+        self.objects[key] = stored
+        self.history.append(_Change(self.version, key, old, stored))
+        return copy.deepcopy(stored)
 
     def _drop(self, key: Key) -> None:
+        """Remove an object, and record that for watches."""
         self.version += 1
         self.history.append(_Change(self.version, key, self.objects.pop(key), None))
 
     def _events(
         self, resource: Resource, namespace: str, since: str, seconds: int, labels: str
     ) -> Iterator[Json]:
+        """Yield the events of a watch, advancing the virtual clock second by second.
+
+        Without `since`, the watch begins with an ADDED event for every existing object.
+        """
         matches = parse(labels)
-        seen = int(since or self.version)
+        seen_version = int(since or self.version)
         if not since:
-            for key in self._matching(resource, namespace, labels):
+            for key in self._matching_keys(resource, namespace, labels):
                 yield self._event("ADDED", self.objects[key])
-        left = seconds if self.clock is not None else 0
+        seconds_left = seconds if self.clock is not None else 0
         while True:
-            new = bisect.bisect_right(self.history, seen, key=lambda each: each.version)
-            for each in self.history[new:]:
-                seen = each.version
-                mine = each.key[0] == resource.title and namespace in {"", each.key[1]}
-                if mine and (event := each.seen_by(matches)) is not None:
+            first_unseen = bisect.bisect_right(self.history, seen_version, key=lambda change: change.version)
+            for change in self.history[first_unseen:]:
+                seen_version = change.version
+                if not _is_in_scope(change.key, resource, namespace):
+                    continue
+                event = change.seen_by(matches)
+                if event is not None:
                     yield self._event(*event)
-            if not left or self.clock is None:
+            if not seconds_left or self.clock is None:
                 return
             self.clock.sleep(1)
-            left -= 1
+            seconds_left -= 1
 
     def _event(self, kind: str, body: Json) -> Json:
+        """Build one watch event. `on_call` can inject a failure before each."""
         self.on_call("watch.event")
         return {"type": kind, "object": copy.deepcopy(body)}
+
+
+def _is_in_scope(key: Key, resource: Resource, namespace: str) -> bool:
+    """Whether the object with this key is of this kind and in `namespace`; "" means any namespace."""
+    kind, object_namespace, _ = key
+    return kind == resource.title and namespace in {"", object_namespace}
 
 
 def _labels(body: Json) -> dict[str, str]:
@@ -334,11 +369,12 @@ def _labels(body: Json) -> dict[str, str]:
 
 
 def _parent(resource: Resource) -> Resource:
-    """The kind of the object that a subresource (``clusters/status``) belongs to."""
+    """Return the resource that a subresource (``clusters/status``) belongs to; any other is unchanged."""
     return replace(resource, plural=resource.plural.partition("/")[0])
 
 
-def _merge(current: Any, patch: Any) -> Any:
+def _merge_patch(current: Any, patch: Any) -> Any:
+    """Apply a JSON merge patch: objects are merged, null deletes a key, and other values replace."""
     if not isinstance(patch, Mapping):
         return patch
     merged = dict(current) if isinstance(current, Mapping) else {}
@@ -346,5 +382,5 @@ def _merge(current: Any, patch: Any) -> Any:
         if value is None:
             merged.pop(key, None)
         else:
-            merged[key] = _merge(merged.get(key), value)
+            merged[key] = _merge_patch(merged.get(key), value)
     return merged

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 
 def pytest_configure() -> None:
-    """Must run before the conformance tests are imported."""
+    """Have pytest explain failed assertions in the conformance tests. Must run before they are imported."""
     import pytest
 
     pytest.register_assert_rewrite("hasteward.testing.conformance")

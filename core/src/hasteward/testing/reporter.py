@@ -20,11 +20,11 @@ class RecordingReporter:
         self.events.append(event)
 
     def warnings(self) -> list[str]:
-        """The codes of all warnings."""
+        """Return the codes of all warnings so far."""
         return [event.code for event in self.events if isinstance(event, Warned)]
 
     def steps(self) -> list[str]:
-        """The texts of all finished steps."""
+        """Return the texts of all steps that have finished so far."""
         return [event.text for event in self.events if isinstance(event, StepDone)]
 
 

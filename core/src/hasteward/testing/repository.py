@@ -26,13 +26,13 @@ class FakeRepository:
     held: list[str] = field(default_factory=list)
 
     def prefetch(self, question: str, *arguments: str) -> None:
-        """Does nothing."""
+        """Do nothing: a repository in memory has no slow query to start early."""
 
     def close(self) -> None:
-        """Does nothing."""
+        """Do nothing: a repository in memory has nothing to release."""
 
     def open(self) -> RepositoryInfo:
-        """Always the same id."""
+        """Describe the repository, always with the same id. Raises RepositoryMissing unless it `exists`."""
         self.on_call("open")
         if not self.exists:
             raise RepositoryMissing("there is no repository", hint="hasteward init")
@@ -48,7 +48,7 @@ class FakeRepository:
         return RepositoryInfo(id="f" * 64, location="fake", program_version="0.0.0")
 
     def snapshots(self) -> list[Snapshot]:
-        """All snapshots that were committed."""
+        """Return all snapshots that were committed."""
         self.on_call("snapshots")
         return list(self.listed)
 
@@ -56,14 +56,17 @@ class FakeRepository:
     def save(
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
     ) -> Iterator[SaveStream]:
-        """Begin a snapshot."""
+        """Yield a stream for a new snapshot, which exists only once the stream is committed."""
         self.on_call("save")
         assert stall_seconds > 0
         yield _FakeSave(self, path.lstrip("/"), tags, time)
 
     @contextlib.contextmanager
     def hold(self, snapshot_id: str) -> Iterator[Callable[[], bool]]:
-        """The id is in `held` meanwhile. It cannot fail, so `on_call` is not called."""
+        """List the snapshot in `held` during the block, and yield a function that says if it still exists.
+
+        Holding cannot fail, so `on_call` is not called.
+        """
         self.held.append(snapshot_id)
         try:
             yield lambda: any(snapshot.id == snapshot_id for snapshot in self.listed)
@@ -72,12 +75,13 @@ class FakeRepository:
 
     @contextlib.contextmanager
     def read(self, snapshot_id: str, path: str, *, stall_seconds: float) -> Iterator[Iterator[memoryview]]:
-        """The stored bytes, in small chunks that share one buffer, like those of the real adapter."""
+        """Yield an iterator over the chunks of a stored file."""
         self.on_call("read")
         assert stall_seconds > 0
         yield self._chunks(self._file(snapshot_id, path))
 
     def _chunks(self, data: bytes) -> Iterator[memoryview]:
+        """Yield `data` in small chunks that overwrite one shared buffer, like those of the real adapter."""
         buffer = bytearray(self.chunk)
         for start in range(0, len(data), self.chunk):
             self.on_call("read.chunk")
@@ -86,13 +90,14 @@ class FakeRepository:
             yield memoryview(buffer)[: len(piece)]
 
     def read_small(self, snapshot_id: str, path: str) -> bytes:
-        """All stored bytes."""
+        """Return the whole content of a stored file."""
         self.on_call("read_small")
         return self._file(snapshot_id, path)
 
     def _file(self, snapshot_id: str, path: str) -> bytes:
-        found = [s for s in self.listed if s.id == snapshot_id and s.path == path.lstrip("/")]
-        if not found:
+        """Return the content of a snapshot's only file. Raises RunFailed for a wrong id or path."""
+        stored_path = path.lstrip("/")
+        if not any(snapshot.id == snapshot_id and snapshot.path == stored_path for snapshot in self.listed):
             raise RunFailed(f"no file {path} in snapshot {snapshot_id[:8]}")
         return self.files[snapshot_id]
 
@@ -100,27 +105,29 @@ class FakeRepository:
 class _FakeSave:
     """A snapshot that is being written."""
 
-    def __init__(self, home: FakeRepository, path: str, tags: SnapshotTags, time: datetime) -> None:
-        self._home = home
+    def __init__(self, repository: FakeRepository, path: str, tags: SnapshotTags, time: datetime) -> None:
+        self._repository = repository
         self._path = path
         self._tags = tags
         self._time = time
         self._data = bytearray()
 
     def write(self, data: bytes | memoryview) -> None:
-        self._home.on_call("save.write")
+        self._repository.on_call("save.write")
         self._data += data
 
     def end(self) -> None:
-        self._home.on_call("save.end")
+        """End the data. The fake has nothing to do, but a failure can be injected here."""
+        self._repository.on_call("save.end")
 
     def commit(self) -> Saved:
-        self._home.on_call("save.commit")
+        """Add the written bytes to the repository as a snapshot, with an id that is the same in every run."""
+        self._repository.on_call("save.commit")
         data = bytes(self._data)
-        seed = f"{len(self._home.listed)} {self._path}".encode() + data
-        identity = hashlib.sha256(seed).hexdigest()
+        seed = f"{len(self._repository.listed)} {self._path}".encode() + data
+        snapshot_id = hashlib.sha256(seed).hexdigest()
         tree = hashlib.sha256(data).hexdigest()
-        self._home.files[identity] = data
-        snapshot = Snapshot(identity, self._time, self._path, self._tags, tree, len(data))
-        self._home.listed.append(snapshot)
-        return Saved(identity, len(data), len(data))
+        self._repository.files[snapshot_id] = data
+        snapshot = Snapshot(snapshot_id, self._time, self._path, self._tags, tree, len(data))
+        self._repository.listed.append(snapshot)
+        return Saved(snapshot_id, len(data), len(data))

@@ -40,15 +40,19 @@ from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
 
 
-def _none() -> None:
-    """The default: there is no residue."""
+def _no_residue() -> None:
+    """Report that nothing temporary is left. This is the default of `World.residue`."""
 
 
-def _unreadable(_database: str, _table: str) -> None:
-    """The default: there are no databases by name."""
+def _no_database(_database: str, _table: str) -> None:
+    """Report that the database does not exist. This is the default of `World.read`."""
 
 
 def _unversioned(body: Json) -> Json:
+    """Return a copy of a Kubernetes object without its resourceVersion, uid and condition times.
+
+    These differ even after a change was undone, so they would spoil a comparison.
+    """
     meta = {name: value for name, value in body["metadata"].items() if name not in {"resourceVersion", "uid"}}
     plain = copy.deepcopy(body) | {"metadata": meta}
     for condition in (plain.get("status") or {}).get("conditions") or ():
@@ -84,7 +88,7 @@ class World:
     kubernetes: FakeKubernetes
     content: Callable[[], Any]
     damage: Callable[[], None]
-    residue: Callable[[], Any] = _none
+    residue: Callable[[], Any] = _no_residue
     repository: FakeRepository = field(default_factory=FakeRepository)
     clock: VirtualClock = field(default_factory=VirtualClock)
     reporter: RecordingReporter = field(default_factory=RecordingReporter)
@@ -93,10 +97,10 @@ class World:
     runs: int = 0
     host: FakeHost | None = None
     drill: DrillOptions = field(default_factory=lambda: DrillOptions(namespace="drills"))
-    read: Callable[[str, str], Any] = _unreadable
+    read: Callable[[str, str], Any] = _no_database
 
     def __post_init__(self) -> None:
-        """All fakes share one clock."""
+        """Give the fake API server this world's clock, so that all fakes share one."""
         self.kubernetes.clock = self.clock
 
     @property
@@ -105,10 +109,11 @@ class World:
         return self.kubernetes.on_call
 
     @on_call.setter
-    def on_call(self, told: Callable[[str], None]) -> None:
-        self.kubernetes.on_call = self.repository.on_call = told
+    def on_call(self, callback: Callable[[str], None]) -> None:
+        self.kubernetes.on_call = callback
+        self.repository.on_call = callback
         if self.host is not None:
-            self.host.on_call = told
+            self.host.on_call = callback
 
     @property
     def streams(self) -> FakeKubernetes | FakeHost:
@@ -116,7 +121,7 @@ class World:
         return self.kubernetes if self.host is None else self.host
 
     def context(self) -> EngineContext:
-        """The context of a new run."""
+        """Create the context of a new run, which has its own id and starts one virtual second later."""
         self.runs += 1
         self.clock.sleep(1)
         run = Run(f"{self.runs:016x}", self.clock.now())
@@ -148,8 +153,10 @@ class World:
         return backup(engine, self.context(), self.cluster, self.repository, options)
 
     def back_up_as(self, other: ClusterRef) -> None:
-        """Store the newest backup once more, as that of another cluster, which has no identifiers."""
-        context, snapshot, stored = self.context(), self.proven()[0].snapshot, self.manifest()
+        """Store a copy of the newest backup as if it came from the cluster `other`, without an identity."""
+        context = self.context()
+        snapshot = self.proven()[0].snapshot
+        stored = self.manifest()
 
         def produce(sink: DumpSink) -> DumpProof:
             sink.write(self.repository.files[snapshot.id])
@@ -160,7 +167,7 @@ class World:
         save(context, self.repository, path, replace(tags, run=context.run.id, identity=""), produce)
 
     def manifest(self) -> Manifest:
-        """The manifest of the newest backup."""
+        """Return the manifest of the newest backup."""
         return manifest_of(self.repository, self.proven()[0])
 
     def restore(self, engine: Engine, options: RestoreOptions | None = None) -> RestoreResult:
@@ -191,31 +198,38 @@ class World:
     def helpers(self) -> list[str]:
         """The names of the existing helper pods."""
         return sorted(
-            key[2]
-            for key, body in self.kubernetes.objects.items()
-            if key[0] == PODS.title and is_helper(body)
+            name
+            for (kind, _, name), body in self.kubernetes.objects.items()
+            if kind == PODS.title and is_helper(body)
         )
 
     def proven(self) -> list[SnapshotEntry]:
-        """The proven snapshots."""
+        """Return the snapshots that are proven to be complete, newest first."""
         return [entry for entry in backups(self.repository, SnapshotFilter()) if entry.proven]
 
     def essence(self) -> Picture:
-        """The state that an unsuccessful run must restore: everything except snapshots, the Lease and helper
-        pods.
+        """Return the state that an unsuccessful run must leave as it was.
+
+        That is everything except the snapshots, the Lease, helper pods and the versions of objects.
         """
         return replace(self.picture(lease=False, versions=False, helpers=False), snapshots=())
 
     def picture(self, *, lease: bool = True, versions: bool = True, helpers: bool = True) -> Picture:
-        """The current state. Optionally without the Lease, which stays after every run but triage; without
-        resourceVersions, UIDs and the times of conditions, which change if something is set back;
-        and without helper pods, which end by themselves and are deleted by the next run.
+        """Return a copy of the current state, for a test to compare before and after a run.
+
+        ``lease=False`` leaves out the Lease, which stays after every run but triage. ``versions=False``
+        leaves out resourceVersions, UIDs and the times of conditions, which differ even after a change was
+        undone. ``helpers=False`` leaves out helper pods, which end by themselves and are deleted by the next
+        run.
         """
-        objects = [
-            [list(key), body if versions else _unversioned(body)]
-            for key, body in sorted(self.kubernetes.objects.items())
-            if (lease or key[0] != LEASES.title) and (helpers or key[2] not in self.helpers)
-        ]
+        objects = []
+        for key, body in sorted(self.kubernetes.objects.items()):
+            kind, _, name = key
+            if not lease and kind == LEASES.title:
+                continue
+            if not helpers and name in self.helpers:
+                continue
+            objects.append([list(key), body if versions else _unversioned(body)])
         return Picture(
             objects=json.dumps(objects, sort_keys=True, indent=1),
             content=copy.deepcopy(self.content()),

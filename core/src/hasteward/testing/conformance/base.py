@@ -24,7 +24,7 @@ from hasteward.testing.world import World
 #: the state without any fault
 HEALTHY = "healthy"
 #: positions at which streams are broken: at the start, within short data, in its trailer, and later
-_PLACES = (0, 9, 60, 700)
+_BREAK_POSITIONS = (0, 9, 60, 700)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,14 +69,12 @@ class Conformance:
         return plugins.load([FakeEntryPoint(self.engine.info().name, self.engine)])
 
     def addressed(self, *wanted: Capability) -> Engine:
-        """The loaded engine. Skips the test, with the engine's reason, if it does not support all of
-        `wanted`.
-        """
+        """Load the engine and return it. Skips the test if it lacks one of the `wanted` capabilities."""
         return offering(self.loaded().engine(self.engine.info().name), *wanted)
 
 
 def offering(engine: Engine, *wanted: Capability) -> Engine:
-    """The engine. Skips the test, with the engine's reason, if it does not support all of `wanted`."""
+    """Return `engine` if it has all `wanted` capabilities; otherwise skip the test with its reason."""
     for capability in wanted:
         match engine.info.capability(capability):
             case Unsupported(reason):
@@ -91,7 +89,7 @@ Act = Callable[[World], Any]
 
 
 def attempt(world: World, act: Act, fault: str) -> Attempt:
-    """Run `act`, and record how it ended."""
+    """Run `act` on the world, and record its result or error. `fault` describes what was injected."""
     try:
         result = act(world)
     except (Exception, Killed) as error:  # noqa: BLE001  an engine can raise anything
@@ -100,7 +98,10 @@ def attempt(world: World, act: Act, fault: str) -> Attempt:
 
 
 def failed_calls(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
-    """One attempt for each call and each way in which it can fail."""
+    """Yield one attempt of `act` for each call that it makes and each way in which that call can fail.
+
+    Every attempt gets a new world from `make`. With `stride` N, only every Nth call fails.
+    """
     for kind, failure in FAILURES.items():
         for nth in itertools.count(1, stride):
             world = make()
@@ -112,20 +113,26 @@ def failed_calls(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
 
 
 def lost_streams(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
-    """One attempt for each exec, each kind of loss, and each position."""
+    """Yield one attempt of `act` for each of its execs, each kind of stream loss, and each position.
+
+    A first run without a fault counts the execs. With `stride` N, only every Nth combination is tried.
+    """
     world = make()
-    before = world.streams.execs
+    setup_execs = world.streams.execs
     act(world)
-    losses = [(loss, at) for loss in Loss for at in (_PLACES if loss is not Loss.EXIT else (0,))]
-    points = itertools.product(range(before + 1, world.streams.execs + 1), losses)
-    for nth, (loss, at) in itertools.islice(points, 0, None, stride):
+    losses = []
+    for loss in Loss:
+        positions = (0,) if loss is Loss.EXIT else _BREAK_POSITIONS
+        losses += [(loss, position) for position in positions]
+    combinations = itertools.product(range(setup_execs + 1, world.streams.execs + 1), losses)
+    for nth, (loss, position) in itertools.islice(combinations, 0, None, stride):
         world = make()
-        world.streams.faults.append(StreamFault(loss, at, nth=nth))
-        yield attempt(world, act, f"{loss} at byte {at} of exec {nth - before}")
+        world.streams.faults.append(StreamFault(loss, position, nth=nth))
+        yield attempt(world, act, f"{loss} at byte {position} of exec {nth - setup_execs}")
 
 
 def kills(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
-    """One attempt for each call, with our process killed before it."""
+    """Yield one attempt of `act` for each call that it makes, with our process killed before that call."""
     for nth in itertools.count(1, stride):
         world = make()
         world.on_call = fault = KillNth(nth)
@@ -136,7 +143,7 @@ def kills(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
 
 
 def everything(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
-    """All attempts of the three functions above."""
+    """Yield the attempts of `act` with every failed call, every lost stream and every kill."""
     yield from failed_calls(make, act, stride)
     yield from lost_streams(make, act, stride)
     yield from kills(make, act, stride)

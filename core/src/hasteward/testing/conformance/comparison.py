@@ -26,13 +26,16 @@ class ComparisonConformance(Conformance):
     database: str = ""
 
     def _with_backup(self) -> World:
-        engine, world = self.addressed(Capability.DUMP), self.world()
+        """Create a `World` with one backup. Skips the test if the engine does not compare rows."""
+        engine = self.addressed(Capability.DUMP)
+        world = self.world()
         if not compares_rows(engine, world.options):
             pytest.skip(f"{engine.info.name} does not compare rows")
         world.backup(engine)
         return world
 
     def _after_accident(self) -> World:
+        """Create a `World` whose data was damaged after its backup."""
         world = self._with_backup()
         world.damage()
         return world
@@ -58,7 +61,7 @@ class ComparisonConformance(Conformance):
         assert _lost_rows(self._compare(self._after_accident())) > 0
 
     def test_a_comparison_changes_nothing(self) -> None:
-        """The script is only written: the user applies it."""
+        """A comparison only writes the script that brings rows back; applying it is up to the user."""
         world = self._after_accident()
         before = world.picture()
 
@@ -67,7 +70,7 @@ class ComparisonConformance(Conformance):
         assert world.picture() == before
 
     def test_two_backups_are_compared_without_the_cluster(self) -> None:
-        """The cluster may be down, or gone."""
+        """Comparing two backups makes no call to the cluster, which may be down or gone."""
         world = self._after_accident()
         world.backup(self.addressed())
         calls: list[str] = []
@@ -89,5 +92,6 @@ class ComparisonConformance(Conformance):
 
 
 def _lost_rows(comparison: RowComparison) -> int:
+    """Count the rows that are missing or changed, over all compared tables."""
     counts = [table.counts for table in comparison.tables if table.counts]
     return sum(count.missing + (count.changed or 0) for count in counts)

@@ -1,4 +1,4 @@
-"""Tests of `drill`: a backup that restores is called so, and no member of the cluster is touched."""
+"""Tests of `drill`: a backup that restores is reported as verified, and no member is touched."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from hasteward.testing.streams import Result
 from hasteward.testing.world import World
 
 #: a backup whose content cannot be compared without a key is called sealed
-_GOOD = (VerdictResult.VERIFIED, VerdictResult.SEALED)
+_GOOD_RESULTS = (VerdictResult.VERIFIED, VerdictResult.SEALED)
 
 
 class DrillConformance(Conformance):
@@ -29,7 +29,7 @@ class DrillConformance(Conformance):
     """
 
     def drilling(self) -> Engine:
-        """The engine; skips the test if it does not support drills."""
+        """Return the engine. Skips the test if it does not support restore tests (`drill`)."""
         return self.addressed(Capability.DUMP, Capability.DRILL)
 
     def saved(self) -> World:
@@ -40,24 +40,27 @@ class DrillConformance(Conformance):
 
     def test_a_backup_that_restores_is_verified_and_no_member_is_touched(self) -> None:
         """No difference is found, no command runs in a member's pod, and no pod is left."""
-        engine, world = self.drilling(), self.saved()
+        engine = self.drilling()
+        world = self.saved()
         before = state_of(world)
-        asked = _watched(world)
+        exec_pods = _record_exec_pods(world)
 
         result = world.verify(engine)
 
         assert result.differences == ()
-        assert result.result in _GOOD
+        assert result.result in _GOOD_RESULTS
         assert state_of(world) == before
-        assert [pod for pod in asked if (PODS.title, pod.namespace, pod.name) in before] == []
+        assert [pod for pod in exec_pods if (PODS.title, pod.namespace, pod.name) in before] == []
 
     def test_a_dry_run_of_a_drill_creates_nothing_and_shows_the_plan(self) -> None:
-        """The plan is the same as that of a real run."""
+        """A dry run changes nothing, and shows the same plan as a real run."""
         engine = self.drilling()
-        dry, real = self.saved(), self.saved()
-        for world in (dry, real):
-            world.approval = Approval(answer=world is real)
-        before, writes = dry.picture(), list(dry.kubernetes.writes)
+        dry = self.saved()
+        real = self.saved()
+        dry.approval = Approval(answer=False)
+        real.approval = Approval(answer=True)
+        before = dry.picture()
+        writes = list(dry.kubernetes.writes)
 
         result = dry.verify(engine)
         real.verify(engine)
@@ -69,14 +72,13 @@ class DrillConformance(Conformance):
         assert [plan for plan in dry.approval.plans if plan.title and plan.steps]
 
     def test_a_changed_byte_in_the_repository_is_found(self) -> None:
-        """The middle byte of the largest section is changed. The backup is called different, and what differs
-        is named.
-        """
-        engine, world = self.drilling(), self.saved()
+        """With the middle byte of the largest section changed, `verify` reports what differs."""
+        engine = self.drilling()
+        world = self.saved()
         (entry,) = world.proven()
-        section = max(manifest_of(world.repository, entry).sections, key=lambda one: one.length)
+        largest = max(manifest_of(world.repository, entry).sections, key=lambda section: section.length)
         stored = bytearray(world.repository.files[entry.snapshot.id])
-        stored[section.offset + section.length // 2] ^= 1
+        stored[largest.offset + largest.length // 2] ^= 1
         world.repository.files[entry.snapshot.id] = bytes(stored)
 
         result = world.verify(engine)
@@ -86,14 +88,16 @@ class DrillConformance(Conformance):
         assert result.differences
 
     def test_the_inventory_tells_different_data_apart(self) -> None:
-        """The inventories of one backup are equal, and that of a backup after `damage` is another one.
+        """Two inventories of one backup are equal, and differ from the inventory of a backup after `damage`.
+
         Otherwise, a restore that loses data would pass.
         """
-        engine, world = self.drilling(), self.saved()
+        engine = self.drilling()
+        world = self.saved()
         (first,) = world.proven()
         world.damage()
         world.backup(engine)
-        (second,) = [one for one in world.proven() if one.snapshot.id != first.snapshot.id]
+        (second,) = [entry for entry in world.proven() if entry.snapshot.id != first.snapshot.id]
         manifest = manifest_of(world.repository, first)
         drill = engine.require(Capability.DRILL).drill(
             context=world.context(), cluster=world.cluster, manifest=manifest, options=world.drill
@@ -101,7 +105,9 @@ class DrillConformance(Conformance):
 
         with drill as server:
             assert server is not None
-            saved, same, other = (_read(server.inventory(), world, entry) for entry in (first, first, second))
+            saved = _take_inventory(server.inventory(), world, first)
+            same = _take_inventory(server.inventory(), world, first)
+            other = _take_inventory(server.inventory(), world, second)
 
         assert list(differences(saved, same)) == []
         assert list(differences(saved, other))
@@ -115,38 +121,39 @@ class DrillConformance(Conformance):
         """
         engine = self.drilling()
         before = state_of(self.saved())
-        wrong: list[str] = []
-        for each in everything(self.saved, lambda world: world.verify(engine), self.stride):
-            found = [each.wrong_end] if each.wrong_end else []
-            if each.error is None and each.result.result not in _GOOD:
-                found.append(f"it was called {each.result.result}: {each.result.differences}")
-            found += changes(each, before)
-            each.world.next_run()
-            again = each.world.verify(engine)
-            if again.result not in _GOOD:
-                found.append(f"the next run called it {again.result}: {again.differences}")
-            if isinstance(each.error, Killed) and (left := created(each.world, before)):
-                found.append(f"the next run left {left}")
-            wrong += [f"{each.fault}: {one}" for one in found]
+        problems: list[str] = []
+        for attempt in everything(self.saved, lambda world: world.verify(engine), self.stride):
+            findings = [attempt.wrong_end] if attempt.wrong_end else []
+            if attempt.error is None and attempt.result.result not in _GOOD_RESULTS:
+                findings.append(f"it was called {attempt.result.result}: {attempt.result.differences}")
+            findings += changes(attempt, before)
+            attempt.world.next_run()
+            again = attempt.world.verify(engine)
+            if again.result not in _GOOD_RESULTS:
+                findings.append(f"the next run called it {again.result}: {again.differences}")
+            leftovers = created(attempt.world, before)
+            if isinstance(attempt.error, Killed) and leftovers:
+                findings.append(f"the next run left {leftovers}")
+            problems += [f"{attempt.fault}: {finding}" for finding in findings]
 
-        assert wrong == []
+        assert problems == []
 
 
-def _watched(world: World) -> list[PodRef]:
-    """The pods in which commands are run from now on."""
-    asked: list[PodRef] = []
+def _record_exec_pods(world: World) -> list[PodRef]:
+    """Return a list to which the pod of every exec is appended from now on."""
+    pods: list[PodRef] = []
     program = world.kubernetes.program
 
     def watch(pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
-        asked.append(pod)
+        pods.append(pod)
         return program(pod, argv, stdin)
 
     world.kubernetes.program = watch
-    return asked
+    return pods
 
 
-def _read(inventory: Inventory, world: World, entry: SnapshotEntry) -> Mapping[str, DumpObject]:
-    """The inventory of a stored backup."""
+def _take_inventory(inventory: Inventory, world: World, entry: SnapshotEntry) -> Mapping[str, DumpObject]:
+    """Feed a stored backup into `inventory`, and return the objects that it finds."""
     data = memoryview(world.repository.files[entry.snapshot.id])
     for section in manifest_of(world.repository, entry).sections:
         inventory.begin(section.kind, section.name)

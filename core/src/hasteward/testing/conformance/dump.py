@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 from dataclasses import replace
 
 from hasteward.domain.capability import Capability, Supported, Unsupported
@@ -37,9 +36,10 @@ class DumpConformance(Conformance):
         assert replace(world.picture(lease=False), snapshots=()) == before
 
     def test_a_dry_run_of_a_backup_touches_nothing_and_shows_the_plan(self) -> None:
-        """The plan is the same as that of a real run."""
+        """A dry run changes nothing, and shows the same plan as a real run."""
         engine = self.addressed(Capability.DUMP)
-        dry, real = self.world(), self.world()
+        dry = self.world()
+        real = self.world()
         dry.approval = Approval(answer=False)
         before = dry.picture()
 
@@ -59,26 +59,33 @@ class DumpConformance(Conformance):
         """
         engine = self.addressed(Capability.DUMP)
         untouched = self.world().picture(lease=False)
-        wrong: list[str] = []
-        for each in everything(self.world, lambda world: world.backup(engine), self.stride):
-            wrong += [each.wrong_end] if each.wrong_end else []
-            world = each.world
+        problems: list[str] = []
+        for attempt in everything(self.world, lambda world: world.backup(engine), self.stride):
+            if attempt.wrong_end:
+                problems.append(attempt.wrong_end)
+            world = attempt.world
             world.next_run()
             after = replace(world.picture(lease=False), snapshots=(), residue=untouched.residue)
             if after != untouched:
-                wrong.append(f"{each.fault}: the cluster is not as it was")
-            counted = [_restores(engine, world, entry) for entry in world.proven()]
-            killed = isinstance(each.error, Killed)
-            if counted not in ([[], [True]] if killed else [[]] if each.error else [[True]]):
-                wrong.append(f"{each.fault}: backups that count: {len(counted)}, restore: {sum(counted)}")
+                problems.append(f"{attempt.fault}: the cluster is not as it was")
+            usable = [_is_restorable(engine, world, entry) for entry in world.proven()]
+            if not all(usable) or len(usable) not in _allowed_backup_counts(attempt.error):
+                problems.append(f"{attempt.fault}: backups that count: {len(usable)}, restore: {sum(usable)}")
             world.backup(engine)
             if world.residue() != untouched.residue:
-                wrong.append(f"{each.fault}: the next run left behind what the first one had made")
+                problems.append(f"{attempt.fault}: the next run left behind what the first one had made")
 
-        assert wrong == []
+        assert problems == []
 
 
-def _restores(engine: Engine, world: World, entry: SnapshotEntry) -> bool:
+def _allowed_backup_counts(error: BaseException | None) -> set[int]:
+    """Return how many proven backups a run may leave that ended with `error`; None is a success."""
+    if isinstance(error, Killed):
+        return {0, 1}  # The kill may have come after the backup was complete.
+    return {0} if error else {1}
+
+
+def _is_restorable(engine: Engine, world: World, entry: SnapshotEntry) -> bool:
     """Whether the backup restores the data; if the engine cannot restore, whether it can be read."""
     saved = world.content()
     try:
@@ -90,7 +97,8 @@ def _restores(engine: Engine, world: World, entry: SnapshotEntry) -> bool:
                 manifest = manifest_of(world.repository, entry)
                 source = StoredSections(world.context(), world.repository, entry.snapshot, lambda: manifest)
                 for _, pieces in source.read([section.key for section in manifest.sections]):
-                    collections.deque(pieces, maxlen=0)
+                    for _piece in pieces:
+                        pass  # Reading a section to its end checks its digest.
     except HastewardError:
         return False
     return bool(world.content() == saved)

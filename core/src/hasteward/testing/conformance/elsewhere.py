@@ -17,9 +17,11 @@ from hasteward.testing.conformance.base import Conformance, everything
 from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
 
-_COPY = "the_copy"
+_COPY_NAME = "the_copy"
+#: the ways to restore other than in place, each with its option
 _WAYS = {Feature.FROM_CLUSTER: "--from-cluster", Feature.RENAME: "--as", Feature.TABLE: "--table"}
-_BESIDE = (Feature.RENAME, Feature.TABLE)
+#: the ways that add a copy beside the live data, and replace nothing
+_COPYING_WAYS = (Feature.RENAME, Feature.TABLE)
 
 
 class ElsewhereConformance(Conformance):
@@ -33,7 +35,10 @@ class ElsewhereConformance(Conformance):
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         return feature in engine.layout(self.world().options).features
 
-    def _offering(self, feature: Feature) -> Engine:
+    def _engine_offering(self, feature: Feature) -> Engine:
+        """Return the engine. Skips the test if it lacks `feature`, or if no `database` is named to try it
+        on.
+        """
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         if not self._offers(feature):
             pytest.skip(f"{engine.info.name} does not offer {feature}")
@@ -41,125 +46,152 @@ class ElsewhereConformance(Conformance):
             pytest.skip(f"{type(self).__name__} names no database and table to try {feature} on")
         return engine
 
-    def _options(self, way: Feature) -> RestoreOptions:
+    def _restore_options(self, way: Feature) -> RestoreOptions:
+        """Return the options to restore in this `way`: from another cluster, under a new name, or one
+        table.
+        """
         if way is Feature.FROM_CLUSTER:
             return RestoreOptions(from_cluster=ClusterRef(self.engine.info().name, "other", "source"))
         table = (self.table or "any") if way is Feature.TABLE else ""
-        return RestoreOptions(databases=(self.database or "any",), rename=_COPY, table=table)
+        return RestoreOptions(databases=(self.database or "any",), rename=_COPY_NAME, table=table)
 
-    def _changed(self, way: Feature) -> World:
-        """A `World` with the backup that `way` needs, whose data has changed since."""
+    def _world_for(self, way: Feature) -> World:
+        """Create a `World` with the backup that this `way` to restore needs.
+
+        If the restore replaces live data, that data is damaged first, so that the restore has an effect.
+        """
         world = self.world()
         world.backup(self.addressed(Capability.DUMP))
-        if source := self._options(way).from_cluster:
+        if source := self._restore_options(way).from_cluster:
             world.back_up_as(source)
-        if way not in _BESIDE:
+        if way not in _COPYING_WAYS:
             world.damage()
         return world
 
-    def _state(self, world: World, way: Feature) -> tuple[Any, Any]:
-        """The live data, and the copy."""
-        copy = world.read(self.database, _COPY) if way is Feature.TABLE else world.read(_COPY, "")
+    def _data_and_copy(self, world: World, way: Feature) -> tuple[Any, Any]:
+        """Read the live data, and the copy of a table or database that this `way` to restore creates."""
+        copy = world.read(self.database, _COPY_NAME) if way is Feature.TABLE else world.read(_COPY_NAME, "")
         return world.content(), copy
 
     @pytest.mark.parametrize("way", _WAYS)
     def test_a_restore_is_offered_or_refused_by_name(self, way: Feature) -> None:
-        """Without a backup it fails in any case, and nothing is touched."""
-        said = "no (proven )?backup" if self._offers(way) else f"does not offer {_WAYS[way]}"
+        """An option that the engine does not offer is refused by name, and nothing is touched.
+
+        With an offered option the restore gets further, and fails because there is no backup.
+        """
+        message = "no (proven )?backup" if self._offers(way) else f"does not offer {_WAYS[way]}"
         world = self.world()
         before = world.picture()
 
-        with pytest.raises(InvalidInput, match=said):
-            world.restore(self.addressed(), self._options(way))
+        with pytest.raises(InvalidInput, match=message):
+            world.restore(self.addressed(), self._restore_options(way))
 
         assert world.picture() == before
 
     def test_a_selection_is_recorded_or_refused_by_name(self) -> None:
-        """A backup never passes for whole, nor for partial, if it is not."""
-        world, selection = self.world(), Selection(exclude_table_data=(self.table or "any",))
+        """A selection is refused, or recorded in the manifest, so that partial and whole backups are told
+        apart.
+        """
+        world = self.world()
+        selection = Selection(exclude_table_data=(self.table or "any",))
         if not self._offers(Feature.SELECTION):
             with pytest.raises(InvalidInput, match="does not offer --exclude-table-data"):
                 world.backup(self.addressed(), selection)
             assert world.proven() == []
             return
 
-        world.backup(self._offering(Feature.SELECTION), selection)
+        world.backup(self._engine_offering(Feature.SELECTION), selection)
 
         assert world.manifest().selected == selection
         assert world.manifest().catalog["without_rows"] == {self.database: [self.table]}
 
-    @pytest.mark.parametrize("way", _BESIDE)
+    @pytest.mark.parametrize("way", _COPYING_WAYS)
     def test_a_copy_equals_the_original_and_replaces_nothing(self, way: Feature) -> None:
-        """A second one of the same name is refused before anything is touched."""
-        engine, world = self._offering(way), self._changed(way)
-        table = self._options(way).table
+        """A restored copy equals its original. A second copy of that name is refused and touches nothing."""
+        engine = self._engine_offering(way)
+        world = self._world_for(way)
+        table = self._restore_options(way).table
         original = world.read(self.database, table)
 
-        world.restore(engine, self._options(way))
+        world.restore(engine, self._restore_options(way))
 
         assert original
-        assert self._state(world, way)[1] == original == world.read(self.database, table)
+        _, copy = self._data_and_copy(world, way)
+        assert copy == original == world.read(self.database, table)
         before = world.picture(lease=False)
-        with pytest.raises(HastewardError, match=_COPY):
-            world.restore(engine, self._options(way))
+        with pytest.raises(HastewardError, match=_COPY_NAME):
+            world.restore(engine, self._restore_options(way))
         assert world.picture(lease=False) == before
 
-    @pytest.mark.parametrize("way", _BESIDE)
+    @pytest.mark.parametrize("way", _COPYING_WAYS)
     def test_an_undo_takes_the_copy_away(self, way: Feature) -> None:
-        """The original stays."""
-        engine, world = self._offering(way), self._changed(way)
+        """Undoing the restore of a copy removes the copy and leaves the original."""
+        engine = self._engine_offering(way)
+        world = self._world_for(way)
         if not engine.supports("put_back"):
             pytest.skip(f"{engine.info.name} does not take restores back")
-        old = self._state(world, way)
-        world.restore(engine, self._options(way))
+        old = self._data_and_copy(world, way)
+        world.restore(engine, self._restore_options(way))
 
         assert world.undo(engine).undone
 
-        assert self._state(world, way) == old
+        assert self._data_and_copy(world, way) == old
 
     def test_a_table_that_is_not_in_the_backup_is_named(self) -> None:
-        """No plan is shown."""
-        engine, world = self._offering(Feature.TABLE), self._changed(Feature.TABLE)
+        """Restoring a table that the backup lacks fails with the table's name, before any plan is shown."""
+        engine = self._engine_offering(Feature.TABLE)
+        world = self._world_for(Feature.TABLE)
         world.approval = Approval()
 
         with pytest.raises(InvalidInput, match="no_such_table"):
-            world.restore(engine, replace(self._options(Feature.TABLE), table="no_such_table"))
+            world.restore(engine, replace(self._restore_options(Feature.TABLE), table="no_such_table"))
 
         assert world.approval.plans == []
 
     @pytest.mark.parametrize("way", _WAYS)
     def test_a_dry_run_of_each_way_touches_nothing(self, way: Feature) -> None:
-        """It shows the plan."""
-        engine, world = self._offering(way), self._changed(way)
+        """In each way to restore, a dry run shows one plan and changes nothing."""
+        engine = self._engine_offering(way)
+        world = self._world_for(way)
         world.approval = Approval(answer=False)
         before = world.picture()
 
-        assert world.restore(engine, self._options(way)).dry_run
+        assert world.restore(engine, self._restore_options(way)).dry_run
 
         assert world.picture() == before
         assert len(world.approval.plans) == 1
 
     @pytest.mark.parametrize("way", _WAYS)
     def test_each_way_that_fails_or_is_killed_leaves_the_old_or_the_new(self, way: Feature) -> None:
-        """The same failures as for a plain restore. If the old is there, the same command makes the new."""
-        engine, clean, options = self._offering(way), self._changed(way), self._options(way)
-        old = self._state(clean, way)
+        """After any injected failure or kill, the data is as before the restore or as after a successful one.
+
+        If it is as before, running the same command again completes the restore and cleans up.
+        """
+        engine = self._engine_offering(way)
+        clean = self._world_for(way)
+        options = self._restore_options(way)
+        old = self._data_and_copy(clean, way)
         clean.restore(engine, options)
-        new, residue = self._state(clean, way), clean.residue()
+        new = self._data_and_copy(clean, way)
+        residue = clean.residue()
         assert new != old
-        wrong: list[str] = []
-        for each in everything(
-            lambda: self._changed(way), lambda one: one.restore(engine, options), self.stride
+        problems: list[str] = []
+        for attempt in everything(
+            lambda: self._world_for(way), lambda fresh: fresh.restore(engine, options), self.stride
         ):
-            wrong += [each.wrong_end] if each.wrong_end else []
-            world = each.world
-            state = self._state(world, way)
-            if state not in ([old, new] if each.error else [new]):
-                wrong.append(f"{each.fault}: {state!r} is there although the run ended with {each.error}")
+            if attempt.wrong_end:
+                problems.append(attempt.wrong_end)
+            world = attempt.world
+            state = self._data_and_copy(world, way)
+            allowed = [old, new] if attempt.error else [new]
+            if state not in allowed:
+                problems.append(
+                    f"{attempt.fault}: {state!r} is there although the run ended with {attempt.error}"
+                )
             if state == old:
                 world.next_run()
                 world.restore(engine, options)
-                if (self._state(world, way), world.residue()) != (new, residue):
-                    wrong.append(f"{each.fault}: the next run did not finish it and clean up")
+                if (self._data_and_copy(world, way), world.residue()) != (new, residue):
+                    problems.append(f"{attempt.fault}: the next run did not finish it and clean up")
 
-        assert wrong == []
+        assert problems == []

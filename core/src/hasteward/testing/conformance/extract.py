@@ -23,13 +23,12 @@ class ExtractConformance(Conformance):
     """The hook `extract`, called through the operation that saves the dump."""
 
     def captured(self) -> World:
-        """Create a `World` whose repository contains one proven capture of a member, and no
-        other snapshot.
-        """
+        """Create a `World` whose only snapshot is a proven capture of a member's files."""
         raise NotImplementedError(f"{type(self).__name__}.captured() must make a World")
 
     def _extract(self, engine: Engine, world: World) -> SnapshotEntry | None:
-        (capture,) = [one for one in world.proven() if one.snapshot.tags.reason != REASON]
+        """Turn the world's only capture into a dump, and return the dump's entry; None in a dry run."""
+        (capture,) = [entry for entry in world.proven() if entry.snapshot.tags.reason != REASON]
         return extract(engine, world.context(), world.cluster, world.repository, capture)
 
     def test_a_dump_of_captured_files_is_proven_and_passes_for_no_newer_than_they_are(self) -> None:
@@ -51,16 +50,17 @@ class ExtractConformance(Conformance):
         tags = made.snapshot.tags
         assert (tags.job, made.snapshot.time) == (capture.snapshot.tags.job, capture.snapshot.time)
         assert tags.format == engine.layout(world.options).format
-        assert sorted(one.snapshot.id for one in world.proven()) == sorted(
+        assert sorted(entry.snapshot.id for entry in world.proven()) == sorted(
             [capture.snapshot.id, made.snapshot.id]
         )
         assert state_of(world) == before
         assert created(world, before) == []
 
     def test_a_dry_run_of_a_dump_of_files_creates_nothing_and_shows_the_plan(self) -> None:
-        """The plan is the same as that of a real run."""
+        """A dry run changes nothing, and shows the same plan as a real run."""
         engine = self.addressed(Capability.EXTRACT)
-        dry, real = self.captured(), self.captured()
+        dry = self.captured()
+        real = self.captured()
         dry.approval = Approval(answer=False)
         before = dry.picture()
 
@@ -79,29 +79,34 @@ class ExtractConformance(Conformance):
         a deadline. The next run makes the dump.
         """
         engine = self.addressed(Capability.EXTRACT)
-        honest = self.captured()
-        before = state_of(honest)
-        entry = self._extract(engine, honest)
+        faultless = self.captured()
+        before = state_of(faultless)
+        entry = self._extract(engine, faultless)
         assert entry is not None
-        whole = honest.repository.files[entry.snapshot.id]
-        wrong: list[str] = []
-        for each in everything(self.captured, partial(self._extract, engine), self.stride):
-            each.world.next_run()
-            wrong += [f"{each.fault}: {what}" for what in _wrong(each, before, whole)]
-            made = self._extract(engine, each.world)
-            if made is None or each.world.repository.files[made.snapshot.id] != whole:
-                wrong.append(f"{each.fault}: the next run did not make the dump")
+        full_dump = faultless.repository.files[entry.snapshot.id]
+        problems: list[str] = []
+        for attempt in everything(self.captured, partial(self._extract, engine), self.stride):
+            attempt.world.next_run()
+            problems += [
+                f"{attempt.fault}: {problem}" for problem in _problems_of(attempt, before, full_dump)
+            ]
+            made = self._extract(engine, attempt.world)
+            if made is None or attempt.world.repository.files[made.snapshot.id] != full_dump:
+                problems.append(f"{attempt.fault}: the next run did not make the dump")
 
-        assert wrong == []
+        assert problems == []
 
 
-def _wrong(each: Attempt, before: State, whole: bytes) -> list[str]:
-    """What is wrong after an attempt."""
-    world = each.world
-    found = [each.wrong_end] if each.wrong_end else []
-    dumps = [one.snapshot for one in world.proven() if one.snapshot.tags.reason == REASON]
-    if any(world.repository.files[dump.id] != whole for dump in dumps):
-        found.append("a dump counts that is not whole")
-    if each.error is None and len(dumps) != 1:
-        found.append(f"it was called made, and {len(dumps)} dumps count")
-    return [*found, *changes(each, before)]
+def _problems_of(attempt: Attempt, before: State, full_dump: bytes) -> list[str]:
+    """List what an attempt to extract did wrong: a bad ending, a wrong or missing dump, or side effects.
+
+    `full_dump` is the dump that a run without faults makes.
+    """
+    world = attempt.world
+    problems = [attempt.wrong_end] if attempt.wrong_end else []
+    dumps = [entry.snapshot for entry in world.proven() if entry.snapshot.tags.reason == REASON]
+    if any(world.repository.files[dump.id] != full_dump for dump in dumps):
+        problems.append("a dump counts that is not whole")
+    if attempt.error is None and len(dumps) != 1:
+        problems.append(f"it was called made, and {len(dumps)} dumps count")
+    return [*problems, *changes(attempt, before)]

@@ -1,6 +1,4 @@
-"""Tests of `plan` and `heal`: the cluster is repaired, or unchanged, or the next command
-finishes the repair.
-"""
+"""Tests of `plan` and `heal`: the cluster is repaired or unchanged, or the next command finishes the job."""
 
 from __future__ import annotations
 
@@ -27,30 +25,39 @@ class HealConformance(Conformance):
     #: unhealthy states, each with the request that repairs it
     repairs: Mapping[str, RepairRequest] = MappingProxyType({})
 
-    def _repairs(self) -> Iterator[tuple[str, RepairRequest, Engine]]:
+    def _repair_cases(self) -> Iterator[tuple[str, RepairRequest, Engine]]:
+        """Yield each state in `repairs` with its request and the engine. Skips the test if it cannot
+        repair.
+        """
         engine = self.addressed(Capability.TRIAGE, Capability.PLAN, Capability.HEAL)
         assert self.repairs, "name at least one state that can be repaired in `repairs`"
         for state, request in self.repairs.items():
             yield state, request, engine
 
     def test_a_repair_makes_it_healthy_and_keeps_the_data(self) -> None:
-        """The data is unchanged, and no journal, helper pod or residue is left. Where members are
-        illegible, the repair is refused without force or without escrow, and their files are captured.
+        """A repair leaves a healthy cluster with the same data, and no journal, helper pod or residue.
+
+        If a member's files cannot be understood (illegible), the repair needs force and escrow, and captures
+        them.
         """
-        for state, request, engine in self._repairs():
+        for state, request, engine in self._repair_cases():
             illegible = set(self.world(state).triage(engine, Depth.DEEP).illegible)
-            for careless in (
-                (replace(request, force=False), replace(request, escrow=False)) if illegible else ()
-            ):
-                with pytest.raises(Refused):
-                    self.world(state).repair(engine, careless)
+            if illegible:
+                for careless in (replace(request, force=False), replace(request, escrow=False)):
+                    with pytest.raises(Refused):
+                        self.world(state).repair(engine, careless)
             world = self.world(state)
-            content, residue = world.content(), world.residue()
+            content = world.content()
+            residue = world.residue()
 
             result = world.repair(engine, request)
 
-            given_up = {name for one in result.treated for name in (one.member, *one.captures)}
-            assert illegible & given_up <= {one.member for one in result.saved}, state
+            given_up = set()
+            for treated in result.treated:
+                given_up.add(treated.member)
+                given_up.update(treated.captures)
+            captured = {saved.member for saved in result.saved}
+            assert (illegible & given_up) <= captured, state
             assert world.triage(engine).healthy, state
             assert result.treated, state
             assert (world.content(), world.residue()) == (content, residue), state
@@ -59,7 +66,7 @@ class HealConformance(Conformance):
 
     def test_a_healthy_cluster_is_left_alone(self) -> None:
         """Without `force`, a repair changes nothing."""
-        for _, request, engine in self._repairs():
+        for _, request, engine in self._repair_cases():
             world = self.world()
             before = world.picture()
 
@@ -69,9 +76,10 @@ class HealConformance(Conformance):
             assert world.picture() == before
 
     def test_a_dry_run_of_a_repair_touches_nothing_and_shows_the_plan(self) -> None:
-        """The plan is the same as that of a real run."""
-        for state, request, engine in self._repairs():
-            dry, real = self.world(state), self.world(state)
+        """A dry run changes nothing, and shows the same plan as a real run."""
+        for state, request, engine in self._repair_cases():
+            dry = self.world(state)
+            real = self.world(state)
             dry.approval = Approval(answer=False)
             before = dry.picture()
 
@@ -80,7 +88,7 @@ class HealConformance(Conformance):
 
             assert result.dry_run, state
             assert dry.picture() == before, state
-            assert _lasting(dry.kubernetes.writes) == [], state
+            assert _lasting_writes(dry.kubernetes.writes) == [], state
             assert dry.approval.plans == real.approval.plans, state
 
     def test_a_repair_that_fails_or_is_killed_is_ended_by_the_next(self) -> None:
@@ -89,62 +97,67 @@ class HealConformance(Conformance):
         or the result names the treated members and says that it is not healthy yet. The next repair makes it
         healthy.
         """
-        wrong: list[str] = []
-        for state, request, engine in self._repairs():
+        problems: list[str] = []
+        for state, request, engine in self._repair_cases():
             before = self.world(state).essence()
             act = partial(World.repair, engine=engine, request=request)
-            for each in everything(partial(self.world, state), act, self.stride):
-                wrong += [each.wrong_end] if each.wrong_end else []
-                world, what = each.world, f"{state}, {each.fault}"
+            for attempt in everything(partial(self.world, state), act, self.stride):
+                if attempt.wrong_end:
+                    problems.append(attempt.wrong_end)
+                world = attempt.world
+                case = f"{state}, {attempt.fault}"
                 world.next_run()
-                told = world.unfinished or (each.error is None and each.result.treated)
-                if not told and not _healed(engine, world) and world.essence() != before:
-                    wrong.append(f"{what}: it was changed in silence")
-                if each.error is None and each.result.well and not _healed(engine, world):
-                    wrong.append(f"{what}: it was called repaired and is not")
-                world.repair(engine, _next(engine, world, request))
-                if not _healed(engine, world):
-                    wrong.append(f"{what}: the next repair did not heal it")
+                is_reported = world.unfinished or (attempt.error is None and attempt.result.treated)
+                if not is_reported and not _is_repaired(engine, world) and world.essence() != before:
+                    problems.append(f"{case}: it was changed in silence")
+                if attempt.error is None and attempt.result.well and not _is_repaired(engine, world):
+                    problems.append(f"{case}: it was called repaired and is not")
+                world.repair(engine, _next_request(engine, world, request))
+                if not _is_repaired(engine, world):
+                    problems.append(f"{case}: the next repair did not heal it")
                 if world.unfinished or world.helpers or world.residue() != before.residue:
-                    wrong.append(f"{what}: the next repair left something behind")
+                    problems.append(f"{case}: the next repair left something behind")
                 if world.content() != before.content:
-                    wrong.append(f"{what}: the data are not what they were")
+                    problems.append(f"{case}: the data are not what they were")
 
-        assert wrong == []
+        assert problems == []
 
     def test_undo_takes_back_what_was_done_or_names_what_finishes_it(self) -> None:
         """The process is killed before every call. Undo reverts its changes, but not those of others, or
         names the command that finishes the repair.
         """
-        wrong: list[str] = []
-        for state, request, engine in self._repairs():
+        problems: list[str] = []
+        for state, request, engine in self._repair_cases():
             before = self.world(state).essence()
             act = partial(World.repair, engine=engine, request=request)
-            for each in kills(partial(self.world, state), act, self.stride):
-                world, what = each.world, f"{state}, {each.fault}"
+            for attempt in kills(partial(self.world, state), act, self.stride):
+                world = attempt.world
+                case = f"{state}, {attempt.fault}"
                 world.next_run()
                 try:
                     world.undo(engine)
                 except Refused as refusal:
-                    goes_on = isinstance(refusal, Held) or refusal.code == "undo.forward_only"
-                    if not goes_on or "hasteward repair" not in refusal.hint:
-                        wrong.append(f"{what}: undo refused with {refusal.code}")
+                    must_be_finished = isinstance(refusal, Held) or refusal.code == "undo.forward_only"
+                    if not must_be_finished or "hasteward repair" not in refusal.hint:
+                        problems.append(f"{case}: undo refused with {refusal.code}")
                     continue
-                if world.essence() != before and not _healed(engine, world):
-                    wrong.append(f"{what}: undo did not bring back what was there")
+                if world.essence() != before and not _is_repaired(engine, world):
+                    problems.append(f"{case}: undo did not bring back what was there")
 
-        assert wrong == []
+        assert problems == []
 
 
-def _lasting(writes: list[str]) -> list[str]:
-    """The writes, without those of the helper pods of a deep triage."""
+def _lasting_writes(writes: list[str]) -> list[str]:
+    """Return the API writes without those of the helper pods of a deep triage, which a dry run may make."""
     return [write for write in writes if " pods hasteward-" not in write]
 
 
-def _next(engine: Engine, world: World, request: RepairRequest) -> RepairRequest:
-    """The next request of the user: if the cluster is healthy, without a member and without force."""
-    return replace(request, instance=None, force=False) if _healed(engine, world) else request
+def _next_request(engine: Engine, world: World, request: RepairRequest) -> RepairRequest:
+    """Return what the user would run next: `request` again, but without member and force if all is
+    healthy.
+    """
+    return replace(request, instance=None, force=False) if _is_repaired(engine, world) else request
 
 
-def _healed(engine: Engine, world: World) -> bool:
+def _is_repaired(engine: Engine, world: World) -> bool:
     return not world.unfinished and world.triage(engine).healthy

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
-
 import pytest
 
 from hasteward.domain.identity import Identity
@@ -17,7 +15,7 @@ class IdentifyConformance(Conformance):
     """The hook `identify`. The server of `world()` must contain data."""
 
     def identifying(self) -> Engine:
-        """The engine; skips the test if it does not implement `identify`."""
+        """Return the engine. Skips the test if it does not implement `identify`."""
         engine = self.addressed()
         if not engine.supports("identify"):
             pytest.skip(f"{engine.info.name} does not tell one cluster from another")
@@ -25,10 +23,12 @@ class IdentifyConformance(Conformance):
 
     def test_who_a_cluster_is_stays_the_same_and_asking_changes_nothing(self) -> None:
         """There is at least one identifier, and it is the same every time."""
-        engine, world = self.identifying(), self.world()
+        engine = self.identifying()
+        world = self.world()
         before = world.picture()
 
-        first, second = _ask(engine, world), _ask(engine, world)
+        first = _read_identity(engine, world)
+        second = _read_identity(engine, world)
 
         assert first.identifiers
         assert first.identifiers == second.identifiers
@@ -36,21 +36,27 @@ class IdentifyConformance(Conformance):
         assert world.picture() == before
 
     def test_what_could_not_be_read_is_no_empty_server_and_no_other_cluster(self) -> None:
-        """Otherwise a restore could load the data of another cluster."""
+        """A failed read may leave identifiers out, but never reports a wrong one or an empty server.
+
+        Otherwise a restore could load the data of another cluster.
+        """
         engine = self.identifying()
-        true = _ask(engine, self.world()).identifiers.items()
-        wrong = []
-        sweeps = (failed_calls, lost_streams)
-        for each in itertools.chain(*(sweep(self.world, lambda one: _ask(engine, one)) for sweep in sweeps)):
-            found = each.result
-            if not isinstance(found, Identity):
-                wrong.append(f"{each.fault}: {each.error or 'nothing tells it from another one'}")
-            elif found.empty or not found.identifiers.items() <= true:
-                wrong.append(f"{each.fault}: {found}")
-        assert wrong == []
+        true_identifiers = _read_identity(engine, self.world()).identifiers.items()
+        problems = []
+        for sweep in (failed_calls, lost_streams):
+            for attempt in sweep(self.world, lambda world: _read_identity(engine, world)):
+                identity = attempt.result
+                if not isinstance(identity, Identity):
+                    problems.append(
+                        f"{attempt.fault}: {attempt.error or 'nothing tells it from another one'}"
+                    )
+                elif identity.empty or not identity.identifiers.items() <= true_identifiers:
+                    problems.append(f"{attempt.fault}: {identity}")
+        assert problems == []
 
 
-def _ask(engine: Engine, world: World) -> Identity:
-    found = identify(engine, world.context(), world.cluster)
-    assert found is not None, "nothing tells it from another one"
-    return found
+def _read_identity(engine: Engine, world: World) -> Identity:
+    """Return the identity of the world's cluster. Fails the test if the engine finds none."""
+    identity = identify(engine, world.context(), world.cluster)
+    assert identity is not None, "nothing tells it from another one"
+    return identity

@@ -11,26 +11,27 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.hookspecs import EngineSpec
 from hasteward.testing.conformance.base import Conformance
 
-_TOUCHES = ("open", "os.", "socket.", "subprocess.", "shutil.", "urllib.", "import")
+_IO_EVENTS = ("open", "os.", "socket.", "subprocess.", "shutil.", "urllib.", "import")
 
 
-class _Watch:
+class _IoRecorder:
     """Records file, network and process operations of Python while `on` is True."""
 
     def __init__(self) -> None:
         self.on = False
         self.seen: list[str] = []
-        sys.addaudithook(self._note)
+        sys.addaudithook(self._record)
 
-    def _note(self, event: str, _arguments: tuple[Any, ...]) -> None:
-        if self.on and event.startswith(_TOUCHES):
+    def _record(self, event: str, _arguments: tuple[Any, ...]) -> None:
+        """Record a Python audit event if recording is on and the event is a kind of I/O."""
+        if self.on and event.startswith(_IO_EVENTS):
             self.seen.append(event)
 
 
 @functools.cache
-def _watch() -> _Watch:
-    """A single instance, because an audit hook cannot be removed."""
-    return _Watch()
+def _io_recorder() -> _IoRecorder:
+    """Return the only recorder. It is shared because an audit hook cannot be removed."""
+    return _IoRecorder()
 
 
 class InfoConformance(Conformance):
@@ -38,10 +39,10 @@ class InfoConformance(Conformance):
 
     def test_the_loader_takes_it(self) -> None:
         """All hooks have the right names and signatures, and the engine is named like its entry point."""
-        found = self.loaded()
+        plugins = self.loaded()
 
-        assert found.broken == ()
-        assert list(found.engines) == [self.engine.info().name]
+        assert plugins.broken == ()
+        assert list(plugins.engines) == [self.engine.info().name]
 
     def test_its_name_can_be_addressed(self) -> None:
         """The name is valid in tags and paths."""
@@ -50,26 +51,27 @@ class InfoConformance(Conformance):
         assert ClusterRef(name, "namespace", "cluster").engine == name
 
     def test_info_is_the_same_every_time_and_touches_nothing(self) -> None:
-        """`info` is called for every command, even without a cluster."""
+        """`info` is constant and does no I/O, because every command calls it, even without a cluster."""
         first = self.engine.info()
-        watch = _watch()
-        watch.seen.clear()
-        watch.on = True
+        recorder = _io_recorder()
+        recorder.seen.clear()
+        recorder.on = True
         second = self.engine.info()
-        watch.on = False
+        recorder.on = False
 
         assert first == second
-        assert watch.seen == []
+        assert recorder.seen == []
 
     def test_what_it_cannot_do_it_says_in_words(self) -> None:
         """A capability that is declared as unsupported has a reason, and no hook lacks its `hookimpl`."""
-        engine, declared = self.addressed(), self.engine.info().capabilities
-        unmarked = [
-            hook
-            for hook in set(Capability) - OCCASIONAL - set(declared)
-            if getattr(type(self.engine), hook, None) not in {None, getattr(EngineSpec, hook)}
-            and not engine.supports(hook)
-        ]
+        engine = self.addressed()
+        declared = self.engine.info().capabilities
+        unmarked = []
+        for hook in set(Capability) - OCCASIONAL - set(declared):
+            method = getattr(type(self.engine), hook, None)
+            is_overridden = method not in {None, getattr(EngineSpec, hook)}
+            if is_overridden and not engine.supports(hook):
+                unmarked.append(hook)
 
         assert Unsupported("") not in declared.values()
         assert unmarked == []
@@ -82,9 +84,10 @@ class InfoConformance(Conformance):
                 engine.require(capability)
 
     def test_what_it_stores_has_a_file_name_and_a_format(self) -> None:
-        """They become the path and a tag of every snapshot."""
+        """The dump has a file name and a format, which become the path and a tag of every snapshot."""
         engine = self.addressed(Capability.DUMP)
-        layout = engine.layout({one.name: one.default for one in engine.options} | dict(self.options))
+        defaults = {option.name: option.default for option in engine.options}
+        layout = engine.layout(defaults | dict(self.options))
 
         assert layout.format
         assert layout.file

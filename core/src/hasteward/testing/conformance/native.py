@@ -18,11 +18,14 @@ class NativeConformance(Conformance):
     """The hook `native`. In `world()`, an operator must carry out the backups that are requested."""
 
     def native_backups(self, world: World) -> set[Key]:
-        """What may be a backup, each ending in its name. Override it if backups are not API objects."""
+        """Return a key for each object that may be a backup; a key's last item is the object's name.
+
+        By default these are all API objects but the Lease. Override this if backups are not API objects.
+        """
         # the Lease stays after every run
         return {key for key in world.kubernetes.objects if key[0] != LEASES.title}
 
-    def _run(self, engine: Engine, world: World) -> NativeResult:
+    def _run_native_backup(self, engine: Engine, world: World) -> NativeResult:
         return native_backup(engine, world.context(), world.cluster)
 
     def test_a_native_backup_is_complete_when_it_is_told_and_nothing_else_has_changed(self) -> None:
@@ -31,7 +34,7 @@ class NativeConformance(Conformance):
         world = self.world()
         before = self.native_backups(world)
 
-        outcome = self._run(engine, world).outcome
+        outcome = self._run_native_backup(engine, world).outcome
 
         assert not outcome.planned_only
         assert outcome.method
@@ -39,14 +42,15 @@ class NativeConformance(Conformance):
         assert world.repository.listed == []
 
     def test_a_dry_run_of_a_native_backup_asks_for_nothing_and_shows_the_plan(self) -> None:
-        """The plan is the same as that of a real run."""
+        """A dry run changes nothing, and shows the same plan as a real run."""
         engine = self.addressed(Capability.NATIVE)
-        dry, real = self.world(), self.world()
+        dry = self.world()
+        real = self.world()
         dry.approval = Approval(answer=False)
         before = dry.picture()
 
-        result = self._run(engine, dry)
-        self._run(engine, real)
+        result = self._run_native_backup(engine, dry)
+        self._run_native_backup(engine, real)
 
         assert result.outcome.planned_only
         assert dry.picture() == before
@@ -60,20 +64,22 @@ class NativeConformance(Conformance):
         """
         engine = self.addressed(Capability.NATIVE)
         before = self.native_backups(self.world())
-        wrong: list[str] = []
-        for each in everything(self.world, lambda world: self._run(engine, world), self.stride):
-            wrong += [each.wrong_end] if each.wrong_end else []
-            asked = [key[-1] for key in self.native_backups(each.world) - before]
-            if len(asked) > 1 or (each.error is None and not asked):
-                wrong.append(f"{each.fault}: asked for {asked}")
-            match each.error:
-                case HastewardError() as error:
-                    told = f"{error.message} {error.hint}"
-                    wrong += [f"{each.fault}: {name} is not named" for name in asked if name not in told]
-                case _:
-                    pass
-            each.world.next_run()
-            if not self._run(engine, each.world).outcome.name:
-                wrong.append(f"{each.fault}: the next run did not work")
+        problems: list[str] = []
+        for attempt in everything(
+            self.world, lambda world: self._run_native_backup(engine, world), self.stride
+        ):
+            if attempt.wrong_end:
+                problems.append(attempt.wrong_end)
+            requested = [key[-1] for key in self.native_backups(attempt.world) - before]
+            if len(requested) > 1 or (attempt.error is None and not requested):
+                problems.append(f"{attempt.fault}: asked for {requested}")
+            if isinstance(attempt.error, HastewardError):
+                text = f"{attempt.error.message} {attempt.error.hint}"
+                problems += [
+                    f"{attempt.fault}: {name} is not named" for name in requested if name not in text
+                ]
+            attempt.world.next_run()
+            if not self._run_native_backup(engine, attempt.world).outcome.name:
+                problems.append(f"{attempt.fault}: the next run did not work")
 
-        assert wrong == []
+        assert problems == []

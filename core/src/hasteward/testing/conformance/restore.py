@@ -17,12 +17,16 @@ from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
 
 
-def _lost() -> None:
+def _raise_lease_lost() -> None:
+    """Stand in for `check_lease` in a run that has lost its Lease."""
     raise Refused("another run may have the Lease", code="lease.lost")
 
 
 def _undo_after_kill(world: World, engine: Engine) -> None:
-    """A kill between a swap and its record looks like a restore whose kept data is gone."""
+    """Run an undo, and tolerate its refusal if it finds no kept data.
+
+    A run that was killed between a swap and its record looks like a restore whose kept data is gone.
+    """
     try:
         world.undo(engine)
     except Refused as error:
@@ -34,7 +38,7 @@ class RestoreConformance(Conformance):
     """The hook `restore`, called through the restore operation."""
 
     def damaged(self) -> World:
-        """A `World` with a backup, whose data has changed since."""
+        """Create a `World` with a backup, whose data has changed since."""
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         world = self.world()
         saved = world.content()
@@ -60,10 +64,12 @@ class RestoreConformance(Conformance):
         confirmation.
         """
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
-        dry, real = self.damaged(), self.damaged()
-        for world in (dry, real):
-            world.approval = Approval(answer=world is real)
-        before, writes = dry.picture(), list(dry.kubernetes.writes)
+        dry = self.damaged()
+        real = self.damaged()
+        dry.approval = Approval(answer=False)
+        real.approval = Approval(answer=True)
+        before = dry.picture()
+        writes = list(dry.kubernetes.writes)
 
         result = dry.restore(engine)
         real.restore(engine)
@@ -95,58 +101,66 @@ class RestoreConformance(Conformance):
         clean = self.damaged()
         old = clean.content()
         clean.restore(engine)
-        new, residue = clean.content(), clean.residue()
+        new = clean.content()
+        residue = clean.residue()
         assert new == self.world().content()
-        wrong: list[str] = []
-        for each in everything(self.damaged, lambda world: world.restore(engine), self.stride):
-            wrong += [each.wrong_end] if each.wrong_end else []
-            world = each.world
+        problems: list[str] = []
+        for attempt in everything(self.damaged, lambda world: world.restore(engine), self.stride):
+            if attempt.wrong_end:
+                problems.append(attempt.wrong_end)
+            world = attempt.world
             content = world.content()
-            if content not in ([old, new] if each.error else [new]):
-                wrong.append(f"{each.fault}: {content!r} is live although the run ended with {each.error}")
+            allowed = [old, new] if attempt.error else [new]
+            if content not in allowed:
+                problems.append(
+                    f"{attempt.fault}: {content!r} is live although the run ended with {attempt.error}"
+                )
             world.next_run()
             world.restore(engine)
             if world.content() != new:
-                wrong.append(f"{each.fault}: the next run did not bring the data back")
+                problems.append(f"{attempt.fault}: the next run did not bring the data back")
             if world.residue() != residue:
-                wrong.append(f"{each.fault}: the next run left behind what the first one had made")
+                problems.append(f"{attempt.fault}: the next run left behind what the first one had made")
 
-        assert wrong == []
+        assert problems == []
 
     def test_a_changed_byte_in_the_repository_is_never_live(self) -> None:
-        """The first, the middle and the last byte of every section is changed. The restore fails, or did not
-        need the byte.
+        """A restore of a corrupted backup fails and leaves the live data, unless it did not need the bad
+        byte.
+
+        The first, the middle and the last byte of every section are changed in turn.
         """
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
-        world, saved = self.damaged(), self.world().content()
-        wrong: list[str] = []
-        found = 0
+        world = self.damaged()
+        saved = self.world().content()
+        problems: list[str] = []
+        failures = 0
         for section in manifest_of(world.repository, world.proven()[0]).sections:
-            for at in {0, section.length // 2, section.length - 1}:
+            for position in {0, section.length // 2, section.length - 1}:
                 world = self.damaged()
-                wanted = world.content()
+                expected = world.content()
                 snapshot = world.proven()[0].snapshot.id
                 stored = bytearray(world.repository.files[snapshot])
-                stored[section.offset + at] ^= 1
+                stored[section.offset + position] ^= 1
                 world.repository.files[snapshot] = bytes(stored)
                 try:
                     world.restore(engine)
                 except HastewardError:
-                    found += 1
+                    failures += 1
                 else:
-                    wanted = saved
-                if world.content() != wanted:
-                    wrong.append(f"{section.key} byte {at}: {world.content()!r} is live")
+                    expected = saved
+                if world.content() != expected:
+                    problems.append(f"{section.key} byte {position}: {world.content()!r} is live")
 
-        assert wrong == []
-        assert found
+        assert problems == []
+        assert failures
 
     def test_a_lost_lease_stops_a_restore_before_it_changes_what_is_live(self) -> None:
         """`check_lease` is called before every destructive act."""
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         world = self.damaged()
         old = world.content()
-        context = replace(world.context(), check_lease=_lost)
+        context = replace(world.context(), check_lease=_raise_lease_lost)
         entry = world.proven()[0]
         manifest = manifest_of(world.repository, entry)
         source = StoredSections(context, world.repository, entry.snapshot, lambda: manifest)
@@ -161,14 +175,14 @@ class RestoreConformance(Conformance):
     # --- undo -----------------------------------------------------------------------------------------
 
     def putting_back(self) -> Engine:
-        """The engine; skips the test if it does not implement `put_back`."""
+        """Return the engine. Skips the test if it cannot undo a restore (`put_back`)."""
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         if not engine.supports("put_back"):
             pytest.skip(f"{engine.info.name} does not take restores back")
         return engine
 
     def restored(self) -> World:
-        """A `World` whose data was changed and then restored."""
+        """Create a `World` whose data was changed and then restored."""
         world = self.damaged()
         world.restore(self.putting_back())
         return world
@@ -209,34 +223,40 @@ class RestoreConformance(Conformance):
         engine = self.putting_back()
         old = self.damaged().content()
         residue = self.restored().residue()
-        wrong: list[str] = []
-        for each in kills(self.damaged, lambda world: world.restore(engine), self.stride):
-            world = each.world
+        problems: list[str] = []
+        for attempt in kills(self.damaged, lambda world: world.restore(engine), self.stride):
+            world = attempt.world
             world.next_run()
             _undo_after_kill(world, engine)
             if world.content() != old:
-                wrong.append(f"{each.fault}: {world.content()!r} is live after an undo")
+                problems.append(f"{attempt.fault}: {world.content()!r} is live after an undo")
             if world.residue() not in (residue, self.damaged().residue()):
-                wrong.append(f"{each.fault}: the undo left behind what the restore had made")
+                problems.append(f"{attempt.fault}: the undo left behind what the restore had made")
 
-        assert wrong == []
+        assert problems == []
 
     def test_an_undo_that_fails_or_is_killed_leaves_one_of_both_and_is_ended_by_the_next(self) -> None:
-        """The same failures as for a restore."""
+        """After any injected failure or kill of an undo, either the old or the restored data is live.
+
+        The next undo brings the old data back.
+        """
         engine = self.putting_back()
-        old, new = self.damaged().content(), self.restored().content()
-        wrong: list[str] = []
-        for each in everything(self.restored, lambda world: world.undo(engine), self.stride):
-            wrong += [each.wrong_end] if each.wrong_end else []
-            world = each.world
+        old = self.damaged().content()
+        new = self.restored().content()
+        problems: list[str] = []
+        for attempt in everything(self.restored, lambda world: world.undo(engine), self.stride):
+            if attempt.wrong_end:
+                problems.append(attempt.wrong_end)
+            world = attempt.world
             content = world.content()
             # the command fails as well if it could not tell whether there is a restore
-            error = each.error or each.result.unseen
-            if content not in ([old, new] if error else [old]):
-                wrong.append(f"{each.fault}: {content!r} is live although the undo ended with {error}")
+            error = attempt.error or attempt.result.unseen
+            allowed = [old, new] if error else [old]
+            if content not in allowed:
+                problems.append(f"{attempt.fault}: {content!r} is live although the undo ended with {error}")
             world.next_run()
             _undo_after_kill(world, engine)
             if world.content() != old:
-                wrong.append(f"{each.fault}: the next undo did not bring the old data back")
+                problems.append(f"{attempt.fault}: the next undo did not bring the old data back")
 
-        assert wrong == []
+        assert problems == []

@@ -12,32 +12,42 @@ from hasteward.testing.world import World
 Key = tuple[str, str, str]
 State = dict[Key, str]
 #: the Lease stays after every run, and so does the policy that isolates scratch pods
-_STAYS = frozenset({LEASES.title, NETWORK_POLICIES.title})
+_PERMANENT_KINDS = frozenset({LEASES.title, NETWORK_POLICIES.title})
 
 
 def state_of(world: World, only: State | None = None) -> State:
-    """The objects that exist (only those in `only`), and the data that clients read."""
+    """Return the API objects and the database's content as text, to compare before and after a run.
+
+    With `only`, an earlier state, objects that were created since are left out.
+    """
     objects = {
         key: repr(body)
         for key, body in world.kubernetes.objects.items()
-        if key[0] not in _STAYS and (only is None or key in only)
+        if key[0] not in _PERMANENT_KINDS and (only is None or key in only)
     }
     return objects | {("content", "", ""): repr(world.content())}
 
 
 def created(world: World, before: State) -> list[Key]:
-    """The objects that did not exist before."""
-    return sorted(key for key in world.kubernetes.objects if key not in before and key[0] not in _STAYS)
+    """Return the keys of the objects created since `before`, except for the kinds that may stay."""
+    return sorted(
+        key for key in world.kubernetes.objects if key not in before and key[0] not in _PERMANENT_KINDS
+    )
 
 
 def changes(each: Attempt, before: State) -> Iterator[str]:
-    """What an attempt has changed, or left although it was not killed."""
+    """Yield a complaint for each side effect that the attempt `each` should not have had.
+
+    It must change nothing that existed before. Only a killed run may leave objects behind, and its pods must
+    have a deadline, so that they end by themselves.
+    """
     world = each.world
     if state_of(world, only=before) != before:
         yield "it has touched what is not its own"
     for key in created(world, before):
+        kind, _, name = key
         body = world.kubernetes.objects[key]
         if not isinstance(each.error, Killed):
-            yield f"{key[0]} {key[2]} was left"
-        elif key[0] == PODS.title and not body["spec"].get("activeDeadlineSeconds"):
-            yield f"pod {key[2]} of a dead run has no deadline"
+            yield f"{kind} {name} was left"
+        elif kind == PODS.title and not body["spec"].get("activeDeadlineSeconds"):
+            yield f"pod {name} of a dead run has no deadline"

@@ -1,4 +1,4 @@
-"""Tests of restores in sequence: others act after a kill, at the question, and beside a run."""
+"""Tests of restores while others act: after a kill, during the confirmation prompt, and during the run."""
 
 from __future__ import annotations
 
@@ -23,10 +23,12 @@ from hasteward.testing.world import World
 
 
 def _restore(world: World, engine: Engine, context: EngineContext) -> None:
+    """Restore the latest backup with a context that the test has prepared."""
     restore(engine, context, world.cluster, world.repository, RestoreParameters())
 
 
-def _discard(world: World, engine: Engine) -> tuple[KeptData, ...]:
+def _discard_all(world: World, engine: Engine) -> tuple[KeptData, ...]:
+    """Discard all data that restores have kept, and return what was discarded."""
     return discard(engine, world.context(), world.cluster, Unwanted())
 
 
@@ -36,35 +38,41 @@ class SequenceConformance(Conformance):
     """
 
     def write(self, world: World) -> None:
-        """Add data as an application does, so that `World.content` is what it has never been."""
+        """Add data as an application does, so that `World.content` differs from every earlier value."""
         raise NotImplementedError(f"{type(self).__name__}.write() must add data")
 
     def before_kill(self, world: World) -> None:
-        """Prepare the restores that are killed. If the engine loads a missing database under its final name,
-        drop it here, and let `write` create what it needs.
+        """Prepare the world for a restore that will be killed. By default this does nothing.
+
+        If the engine loads a missing database under its final name, drop that database here, and let `write`
+        create what it needs.
         """
 
-    def _engine(self, *hooks: OptionalHook) -> Engine:
+    def _engine_with(self, *hooks: OptionalHook) -> Engine:
+        """Return the engine. Skips the test unless it can dump and restore, and implements all `hooks`."""
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         if missing := [hook for hook in hooks if not engine.supports(hook)]:
             pytest.skip(f"{engine.info.name} does not implement {missing[0]}")
         return engine
 
-    def _written(self) -> World:
+    def _written_after_backup(self) -> World:
+        """Create a `World` in which data was written after the backup."""
         world = self.world()
-        world.backup(self._engine())
+        world.backup(self._engine_with())
         self.write(world)
         return world
 
     def _restored_once(self) -> World:
-        world = self._written()
-        world.restore(self._engine())
+        """Create a `World` in which a backup was restored once, with writes before and after the restore."""
+        world = self._written_after_backup()
+        world.restore(self._engine_with())
         self.write(world)
         return world
 
     def test_undo_never_takes_an_older_restore_for_the_last(self) -> None:
         """The last restore has kept nothing, so the undo is refused."""
-        engine, world = self._engine("put_back"), self._restored_once()
+        engine = self._engine_with("put_back")
+        world = self._restored_once()
         world.restore(engine, RestoreOptions(keep_old=False))
         self.write(world)
         live = world.content()
@@ -75,9 +83,11 @@ class SequenceConformance(Conformance):
         assert world.content() == live
 
     def test_the_last_restore_is_the_last_whatever_its_clock_said(self) -> None:
-        """The second restore runs on a machine whose clock is a day behind."""
-        engine, world = self._engine("put_back"), self._restored_once()
-        before, context = world.content(), world.context()
+        """Undo reverts the latest restore, even if that ran on a machine whose clock is a day behind."""
+        engine = self._engine_with("put_back")
+        world = self._restored_once()
+        before = world.content()
+        context = world.context()
         run = replace(context.run, started=context.run.started - timedelta(days=1))
         _restore(world, engine, replace(context, run=run))
 
@@ -85,8 +95,10 @@ class SequenceConformance(Conformance):
         assert world.content() == before
 
     def test_a_token_dies_with_the_next_restore(self) -> None:
-        """Until then it stays the same."""
-        engine, world, dry = self._engine(), self._written(), Approval(answer=False)
+        """A plan has the same token in the dry run and the real run, and another token after that restore."""
+        engine = self._engine_with()
+        world = self._written_after_backup()
+        dry = Approval(answer=False)
         _restore(world, engine, replace(world.context(), approve=dry))
         world.restore(engine)
         _restore(world, engine, replace(world.context(), approve=dry))
@@ -94,8 +106,12 @@ class SequenceConformance(Conformance):
         assert dry.plans[0].token == world.approval.plans[-1].token != dry.plans[-1].token
 
     def test_a_plan_is_not_carried_out_after_another_restore(self) -> None:
-        """While a restore waits for its confirmation, another one runs, and work goes on."""
-        engine, world = self._engine(), self._written()
+        """A restore is refused if another restore ran while it waited for its confirmation.
+
+        The data that was written meanwhile stays live.
+        """
+        engine = self._engine_with()
+        world = self._written_after_backup()
         live = []
 
         def confirm_late(plan: Plan) -> bool:
@@ -110,8 +126,12 @@ class SequenceConformance(Conformance):
         assert [world.content()] == live
 
     def test_a_running_restore_is_not_taken_for_a_dead_one(self) -> None:
-        """An undo is tried before each of its destructive acts; on a host, under another name."""
-        engine, world = self._engine("put_back"), self.world()
+        """An undo leaves a running restore alone.
+
+        An undo is tried before each destructive step of the restore; on a host, under another cluster name.
+        """
+        engine = self._engine_with("put_back")
+        world = self.world()
         saved = world.content()
         world.backup(engine)
         self.write(world)
@@ -126,18 +146,20 @@ class SequenceConformance(Conformance):
         assert world.content() == saved
 
     def test_what_is_written_after_a_kill_is_live_or_kept(self) -> None:
-        """A restore is killed before every call, and work goes on. No run without a confirmation
-        touches that work, and the next restore keeps it for its undo.
+        """Data that applications write after a restore was killed is never lost.
+
+        The restore is killed before every call. No run without a confirmation touches the new data, and the
+        next restore keeps it for its undo.
         """
-        engine = self._engine("put_back")
+        engine = self._engine_with("put_back")
 
         def prepared() -> World:
-            world = self._written()
+            world = self._written_after_backup()
             self.before_kill(world)
             return world
 
-        for each in kills(prepared, lambda world: world.restore(engine), self.stride):
-            world = each.world
+        for attempt in kills(prepared, lambda world: world.restore(engine), self.stride):
+            world = attempt.world
             world.next_run()
             self.write(world)
             live = world.content()
@@ -145,28 +167,30 @@ class SequenceConformance(Conformance):
             for command in (world.undo, world.restore):
                 with contextlib.suppress(Refused):
                     command(engine)
-                assert world.content() == live, f"{each.fault}: {command.__name__} has changed live data"
+                assert world.content() == live, f"{attempt.fault}: {command.__name__} has changed live data"
             world.approval = Approval()
             world.restore(engine)
             world.undo(engine)
-            assert world.content() == live, f"{each.fault}: the next restore has not kept it"
+            assert world.content() == live, f"{attempt.fault}: the next restore has not kept it"
 
     def test_kept_data_is_listed_until_it_is_discarded(self) -> None:
-        """Listing changes nothing, and discarding no live data."""
-        engine, world = self._engine("kept", "discard"), self._restored_once()
+        """Listing the kept data changes nothing, and discarding it leaves the live data as it is."""
+        engine = self._engine_with("kept", "discard")
+        world = self._restored_once()
         before = world.picture()
 
         listed = list_kept(engine, world.context(), world.cluster)
 
         assert listed
         assert world.picture() == before
-        assert list(_discard(world, engine)) == listed
+        assert list(_discard_all(world, engine)) == listed
         assert list_kept(engine, world.context(), world.cluster) == []
         assert world.content() == before.content
 
     def test_what_an_undo_has_put_back_is_not_discarded(self) -> None:
-        """The undo runs while the discard waits for its confirmation."""
-        engine, world = self._engine("put_back", "kept", "discard"), self._written()
+        """A discard is refused if an undo made the kept data live while it waited for its confirmation."""
+        engine = self._engine_with("put_back", "kept", "discard")
+        world = self._written_after_backup()
         before = world.content()
         world.restore(engine)
 

@@ -22,7 +22,8 @@ class StopConformance(Conformance):
     #: states in which a member can be read only while it is stopped, and answers afterwards
     hangs: tuple[str, ...] = ()
 
-    def _hangs(self) -> Iterator[tuple[str, Engine]]:
+    def _hanging_cases(self) -> Iterator[tuple[str, Engine]]:
+        """Yield each state in `hangs` with the engine, which must implement `plan_stop`."""
         engine = self.addressed(Capability.TRIAGE, Capability.HEAL)
         assert engine.supports("plan_stop"), "the engine does not implement plan_stop"
         assert self.hangs, "name at least one state in `hangs`"
@@ -30,12 +31,14 @@ class StopConformance(Conformance):
             yield state, engine
 
     def test_what_could_not_be_told_is_told_once_it_was_stopped(self) -> None:
-        """The verdict can be determined, the data is unchanged, and no journal, helper pod or residue is
-        left.
+        """Once it may stop a hanging member, triage can tell which member has the latest data.
+
+        The data is unchanged, and no journal, helper pod or residue is left.
         """
-        for state, engine in self._hangs():
+        for state, engine in self._hanging_cases():
             world = self.world(state)
-            content, residue = world.content(), world.residue()
+            content = world.content()
+            residue = world.residue()
             assert world.triage(engine, Depth.DEEP).authority is Authority.UNDETERMINABLE, state
 
             after = world.triage(engine, Depth.STOP)
@@ -46,7 +49,7 @@ class StopConformance(Conformance):
 
     def test_nobody_is_stopped_who_can_be_read(self) -> None:
         """In a healthy cluster, no member is stopped."""
-        for _, engine in self._hangs():
+        for _, engine in self._hanging_cases():
             world = self.world()
             before = world.picture()
 
@@ -56,9 +59,10 @@ class StopConformance(Conformance):
             assert world.approval.plans == []
 
     def test_a_dry_run_of_a_stop_touches_nothing_and_shows_the_plan(self) -> None:
-        """The plan is the same as that of a real run."""
-        for state, engine in self._hangs():
-            dry, real = self.world(state), self.world(state)
+        """A dry run changes nothing, and shows the same plan as a real run."""
+        for state, engine in self._hanging_cases():
+            dry = self.world(state)
+            real = self.world(state)
             dry.approval = Approval(answer=False)
             before = dry.picture()
 
@@ -69,25 +73,27 @@ class StopConformance(Conformance):
             assert dry.approval.plans == real.approval.plans != [], state
 
     def test_who_was_stopped_is_let_go_or_one_command_lets_it_go(self) -> None:
-        """Every call fails once in every way, every stream is broken at several positions, and the process is
-        killed before every call. No data is lost. After ``hasteward undo``, the cluster is unchanged, or its
-        verdict can be determined.
+        """After any injected failure or kill of ``triage --deep=stop``, ``hasteward undo`` cleans up.
+
+        No data is lost. The cluster is then unchanged, or triage can tell which member has the latest data.
         """
-        wrong: list[str] = []
-        for state, engine in self._hangs():
+        problems: list[str] = []
+        for state, engine in self._hanging_cases():
             before = self.world(state).essence()
             act = partial(World.triage, engine=engine, depth=Depth.STOP)
-            for each in everything(partial(self.world, state), act, self.stride):
-                wrong += [each.wrong_end] if each.wrong_end else []
-                world, what = each.world, f"{state}, {each.fault}"
+            for attempt in everything(partial(self.world, state), act, self.stride):
+                if attempt.wrong_end:
+                    problems.append(attempt.wrong_end)
+                world = attempt.world
+                case = f"{state}, {attempt.fault}"
                 world.next_run()
                 world.undo(engine)
-                told = world.triage(engine, Depth.DEEP).authority is not Authority.UNDETERMINABLE
-                if not told and world.essence() != before:
-                    wrong.append(f"{what}: undo did not bring back what was there")
+                is_decided = world.triage(engine, Depth.DEEP).authority is not Authority.UNDETERMINABLE
+                if not is_decided and world.essence() != before:
+                    problems.append(f"{case}: undo did not bring back what was there")
                 if world.unfinished or world.helpers or world.residue() != before.residue:
-                    wrong.append(f"{what}: undo left something behind")
+                    problems.append(f"{case}: undo left something behind")
                 if world.content() != before.content:
-                    wrong.append(f"{what}: the data are not what they were")
+                    problems.append(f"{case}: the data are not what they were")
 
-        assert wrong == []
+        assert problems == []

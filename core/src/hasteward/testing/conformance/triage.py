@@ -43,7 +43,7 @@ class TriageConformance(Conformance):
         assert [state for state in self.states if self.world(state).triage(engine).healthy] == []
 
     def test_triage_changes_nothing(self) -> None:
-        """It writes no object and no data, and takes no Lease."""
+        """Triage writes no object and no data, and takes no Lease."""
         engine = self.addressed(Capability.TRIAGE)
         for state in (HEALTHY, *self.states):
             world = self.world(state)
@@ -55,7 +55,7 @@ class TriageConformance(Conformance):
             assert world.kubernetes.writes == [], state
 
     def test_the_same_evidence_gives_the_same_report(self) -> None:
-        """Scripts can compare two reports."""
+        """Triage is deterministic, so that scripts can compare two reports."""
         engine = self.addressed(Capability.TRIAGE)
         for state in (HEALTHY, *self.states):
             assert self.world(state).triage(engine) == self.world(state).triage(engine), state
@@ -89,41 +89,54 @@ class TriageConformance(Conformance):
         cannot be determined; and never that a member is illegible, which a person could override.
         """
         engine = self.addressed(Capability.TRIAGE)
-        wrong: list[str] = []
+        problems: list[str] = []
         for state in (HEALTHY, *self.states):
-            full = self.world(state).triage(engine)
-            make, act = partial(self.world, state), partial(World.triage, engine=engine)
-            calls, streams = failed_calls(make, act, self.stride), lost_streams(make, act, self.stride)
-            for each in itertools.chain(calls, streams):
-                wrong += [f"{state}, {each.fault}: {said}" for said in _bolder(each, full)]
+            full_report = self.world(state).triage(engine)
+            make = partial(self.world, state)
+            act = partial(World.triage, engine=engine)
+            calls = failed_calls(make, act, self.stride)
+            streams = lost_streams(make, act, self.stride)
+            for attempt in itertools.chain(calls, streams):
+                problems += [
+                    f"{state}, {attempt.fault}: {claim}" for claim in _unfounded_claims(attempt, full_report)
+                ]
 
-        assert wrong == []
+        assert problems == []
 
 
-def _bolder(each: Attempt, full: TriageReport) -> list[str]:
-    """What the report claims that is not in the one with all evidence."""
-    if each.error is not None:
-        return [each.wrong_end] if each.wrong_end else []
-    report: TriageReport = each.result
-    said = [
+def _unfounded_claims(attempt: Attempt, full: TriageReport) -> list[str]:
+    """List what a triage with a failed read claims beyond `full`, the report from all evidence.
+
+    Missing evidence may only turn a statement into "cannot be determined". Anything else would be a guess.
+    """
+    if attempt.error is not None:
+        return [attempt.wrong_end] if attempt.wrong_end else []
+    report: TriageReport = attempt.result
+    claims = [
         f"{assessment.member} {assessment.health}"
         for assessment in report.assessments
-        if assessment.health not in {Health.UNDETERMINABLE, _health(full, assessment.member)}
+        if assessment.health not in {Health.UNDETERMINABLE, _health_of(full, assessment.member)}
     ]
     if report.authority not in {Authority.UNDETERMINABLE, full.authority}:
-        said.append(str(report.authority))
-    if report.illegible and (report.illegible, _missing(report)) != (full.illegible, _missing(full)):
-        said.append("a read that failed is called illegible, so --force would override it")
+        claims.append(str(report.authority))
+    if report.illegible and (report.illegible, _members_lacking_evidence(report)) != (
+        full.illegible,
+        _members_lacking_evidence(full),
+    ):
+        claims.append("a read that failed is called illegible, so --force would override it")
     if report.healthy and not full.healthy:
-        said.append("healthy")
+        claims.append("healthy")
     if report.authority is full.authority and len(report.assessments) < len(full.assessments):
-        said.append("a member is missing and the verdict stands")
-    return said
+        claims.append("a member is missing and the verdict stands")
+    return claims
 
 
-def _missing(report: TriageReport) -> list[str]:
-    return [each.member for each in report.assessments if each.missing]
+def _members_lacking_evidence(report: TriageReport) -> list[str]:
+    return [assessment.member for assessment in report.assessments if assessment.missing]
 
 
-def _health(report: TriageReport, member: str) -> Health | None:
-    return next((each.health for each in report.assessments if each.member == member), None)
+def _health_of(report: TriageReport, member: str) -> Health | None:
+    for assessment in report.assessments:
+        if assessment.member == member:
+            return assessment.health
+    return None

@@ -26,16 +26,22 @@ class MemorySink:
 
 
 def compare_dumps(source: bytes, other: bytes, options: CompareOptions) -> RowComparison:
-    """Count the rows that only one of the dumps has."""
+    """Count, for each table, the rows that only one of two dumps has.
+
+    The rows of `source` that `other` lacks are also written to `options.script`, if there is one.
+    """
     require_known([options.database])
-    source_tables, other_tables = tables_of(source), tables_of(other)
+    source_tables = tables_of(source)
+    other_tables = tables_of(other)
     names = sorted(source_tables.keys() | other_tables.keys())
     tables = []
     for name in options.tables or names:
         if name not in names:
             raise InvalidInput(f"there is no table {name}")
-        source_rows, other_rows = Counter(source_tables.get(name)), Counter(other_tables.get(name))
-        missing, new = source_rows - other_rows, other_rows - source_rows
+        source_rows = Counter(source_tables.get(name))
+        other_rows = Counter(other_tables.get(name))
+        missing = source_rows - other_rows
+        new = other_rows - source_rows
         if options.script is not None:
             for values in missing.elements():
                 options.script.write(f"{name} ".encode() + values + b"\n")

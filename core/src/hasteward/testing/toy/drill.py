@@ -14,20 +14,20 @@ from hasteward.streams.proof import Algorithm
 
 
 class ToyInventory:
-    """Implements `Inventory`: the number of rows and their digest, by table, which is the first word of a
-    row.
-    """
+    """Implements `Inventory`: each table's row count and digest. The first word of a row is its table."""
 
     def __init__(self) -> None:
         self._tables: dict[str, DumpObject] = {}
-        self._rest = b""
+        self._partial_line = b""
 
     def begin(self, kind: str, name: str) -> None:
-        """Every section ends with a whole line."""
+        """Start a section. There is nothing to reset, because every section ends with a whole line."""
 
     def write(self, data: bytes | memoryview) -> None:
-        """Count the whole lines."""
-        *lines, self._rest = (self._rest + bytes(data)).split(b"\n")
+        """Add each complete row to its table's count and digest, and keep a partial line for the next
+        call.
+        """
+        *lines, self._partial_line = (self._partial_line + bytes(data)).split(b"\n")
         for line in lines:
             if not line.startswith(b"--"):
                 name = line.partition(b" ")[0].decode("utf-8", "replace")
@@ -36,7 +36,7 @@ class ToyInventory:
                 table.rows = (table.rows or 0) + 1
 
     def things(self) -> Mapping[str, DumpObject]:
-        """Each table by its name."""
+        """Return the row count and digest of each table, under the name ``table NAME``."""
         return self._tables
 
 
@@ -50,16 +50,16 @@ class ToyScratch:
     sealed: bool
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
-        """Load the rows."""
+        """Load the backup's rows into the scratch server."""
         for section, pieces in source.read(["body:box"]):
             digest = Algorithm(section.algorithm)
             upload(self.context, self.place, ["toyload", "live"], pieces, what="the load", algorithm=digest)
         return RestoreOutcome(("box",))
 
     def dump(self, sink: DumpSink) -> DumpProof | None:
-        """Dump it like any other server."""
+        """Dump the scratch server into `sink`, like any other server. Returns None if it is sealed."""
         return None if self.sealed else self.write(self.context, sink, self.place)
 
     def inventory(self) -> Inventory:
-        """Reads dumps of all toy servers."""
+        """Return an empty inventory, which can read the dump of any toy server."""
         return ToyInventory()

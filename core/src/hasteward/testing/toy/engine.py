@@ -66,7 +66,7 @@ _RIGHTS = (Right("get", BOXES.group, BOXES.plural), Right("create", "", "pods", 
 
 
 def _place(context: EngineContext, cluster: ClusterRef, number: int | None = None) -> Place:
-    """The member's pod, by default the primary's; or the host with ``--via``."""
+    """Return where commands run: the ``--via`` host, or the pod of member `number` (default: the primary)."""
     return context.via or pod(cluster, f"{cluster.name}-{number or 1}")
 
 
@@ -106,7 +106,8 @@ class ToyEngine(EngineSpec):
         self.contexts: list[EngineContext] = []
         self.given: list[DumpOptions | RestoreOptions] = []
 
-    def _meet_trouble(self) -> None:
+    def _inject_trouble(self) -> None:
+        """Raise or call `trouble`, if a test has set it."""
         if isinstance(self.trouble, BaseException):
             raise self.trouble
         if self.trouble is not None:
@@ -114,7 +115,7 @@ class ToyEngine(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Its name is ``toy``."""
+        """Describe the engine ``toy``, with the capabilities and features that the test has chosen."""
         return EngineInfo(
             name="toy",
             title="a toy",
@@ -130,170 +131,183 @@ class ToyEngine(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """The clusters that a custom resource declares."""
+        """List the clusters that custom resources declare, or `clusters` if a test has set that."""
         if self.clusters is not None:
             return of_namespace(self.clusters, namespace)
         return list_clusters(context, BOXES, namespace, lambda body: FoundCluster.of("toy", BOXES, body))
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-        """One check that always succeeds."""
-        self._meet_trouble()
+        """Return one successful check that counts the members, or `checked` if a test has set that."""
+        self._inject_trouble()
         if self.checked is not None:
             return self.checked
         return (Check("servers", f"{len(collect(context, cluster))} members are there"),)
 
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity:
-        """The servers of a cluster share a unique number."""
+        """Return the unique number that the servers of a cluster share, and whether they have data."""
         number, size = tell(context, _place(context, cluster), "toywho").split()
         return Identity({"toy-id": number}, Known(size != "0", "toywho"))
 
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Compare every member with the primary."""
-        self._meet_trouble()
-        report = judge(cluster, collect(context, cluster), fences(context, cluster)[1])
+        self._inject_trouble()
+        members = collect(context, cluster)
+        _, fenced = fences(context, cluster)
+        report = judge(cluster, members, fenced)
         return replace(report, diagnoses=(*self.diagnoses, *report.diagnoses))
 
     @hookimpl
     def plan(
         self, context: EngineContext, cluster: ClusterRef, report: TriageReport, targets: tuple[Target, ...]
     ) -> RepairPlan:
-        """Copy the data of each target from the primary, or only start its server."""
-        if any(one.remediation is Remediation.PROMOTE for one in targets):
+        """Plan to copy each target's data from the primary, or only to start its server."""
+        if any(target.remediation is Remediation.PROMOTE for target in targets):
             raise Refused("the first member is always the primary")
-        (source,) = report.primaries
+        (primary,) = report.primaries
         return RepairPlan(
-            tuple(Treatment(one, acts(one, source, keeps_old=self.keeps_old)) for one in targets)
+            tuple(Treatment(target, acts(target, primary, keeps_old=self.keeps_old)) for target in targets)
         )
 
     @hookimpl
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
-        """Fence the members that do not answer, so that their files can be read."""
-        silent = [one for one in report.assessments if one.health is Health.UNDETERMINABLE]
-        if any(one.member in report.primaries for one in silent):
-            raise Refused("the primary does not answer either")
-        targets = [Target(one.member, one.ordinal or 0, Remediation.NONE, "it hangs") for one in silent]
-        treatments = tuple(Treatment(one, (fence(one.member),)) for one in targets)
-        return RepairPlan(treatments, notes=("it may take a minute",))
+        """Plan to fence the members that do not answer, so that their files can be read."""
+        treatments = []
+        for assessment in report.assessments:
+            if assessment.health is not Health.UNDETERMINABLE:
+                continue
+            if assessment.member in report.primaries:
+                raise Refused("the primary does not answer either")
+            target = Target(assessment.member, assessment.ordinal or 0, Remediation.NONE, "it hangs")
+            treatments.append(Treatment(target, (fence(target.member),)))
+        return RepairPlan(tuple(treatments), notes=("it may take a minute",))
 
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
-        """Walk the journal."""
+        """Perform the repair steps in the request's journal."""
         walk(context, order, handlers(cluster, order))
 
     @hookimpl
     def dump(
         self, context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions
     ) -> DumpProof:
-        """A header and the rows."""
+        """Write a header and one member's rows to `sink`. The call is recorded for tests to inspect."""
         self.contexts.append(context)
         self.given.append(options)
         place = _place(context, cluster, options.instance)
-        without = _left_out(context, place, options.selection)
+        excluded = _excluded_tables(context, place, options.selection)
         plan = Plan(f"back up {cluster}", (Step(f"dump {place}"),), notes=("the server stays online",))
         if not context.approve(plan):
             return DumpProof(str(place), "1", (), planned_only=True)
         for event in self.events:
             context.reporter.emit(event)
-        proof = _dumped(context, sink, place, without) if without else self.dumped(context, sink, place)
-        self._meet_trouble()
+        proof = _write_dump(context, sink, place, excluded) if excluded else self.dumped(context, sink, place)
+        self._inject_trouble()
         return proof
 
     def dumped(self, context: EngineContext, sink: DumpSink, place: Place) -> DumpProof:
-        """Write the dump of one server."""
-        return _dumped(context, sink, place, [])
+        """Write the complete dump of the server at `place` to `sink`."""
+        return _write_dump(context, sink, place, [])
 
     @hookimpl
     def restore(
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
     ) -> RestoreOutcome:
-        """Load the data beside the live data, then swap them."""
+        """Load the backup beside the live data, then swap the two. The old data is kept for an undo."""
         self.contexts.append(context)
         self.given.append(options)
         place = _place(context, cluster)
         if options.rename:
             return _restore_beside(context, place, source, options)
         steps = (Step("load it beside", Reversal.REVERSIBLE), Step("swap it", Reversal.REVERSIBLE))
-        restores, run = read_restores(context, place), context.run
+        restores = read_restores(context, place)
+        run = context.run
         if not approved(context, place, Plan(f"restore {cluster}", steps, self.gives_up), restores):
             return RestoreOutcome(planned_only=True)
         tell(context, place, "toyrecord", restores.begun(run.id, run.job).text)
-        self._meet_trouble()
+        self._inject_trouble()
         for section, pieces in source.read(["body:box"]):
-            digest = Algorithm(section.algorithm)
-            upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=digest)
+            algorithm = Algorithm(section.algorithm)
+            upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=algorithm)
         context.check_lease()
         kept = f"kept.{run.id}.restore"
         tell(context, place, "toyrecord", restores.swapped(run.id, run.job).text)
         tell(context, place, "toyswap", "new", kept)
         if not options.keep_old:
             tell(context, place, "toydrop", kept)
-        stays = (kept,) if options.keep_old else ()
-        return RestoreOutcome(("box",), stays, ("the digest was compared in the pod",))
+        kept_files = (kept,) if options.keep_old else ()
+        return RestoreOutcome(("box",), kept_files, ("the digest was compared in the pod",))
 
     @hookimpl
     def export(
         self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
     ) -> bool:
-        """The rows of the database, or of one table."""
-        if options:
-            require_known(options.databases)
-            rows, table = _rows(source), options.table
-            sink.write(one_table(rows, table, table) if table else rows)
-        return bool(options)
+        """Write the backup's rows of the selected database or table. Returns False if nothing is selected."""
+        if not options:
+            return False
+        require_known(options.databases)
+        rows = _read_rows(source)
+        if options.table:
+            rows = one_table(rows, options.table, name=options.table)
+        sink.write(rows)
+        return True
 
     @hookimpl
     def compare_rows(
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
     ) -> RowComparison:
-        """Compare two dumps in memory."""
+        """Compare the backup's rows with those of another backup, or else with a dump of the live data."""
         if options.against is not None:
-            return compare_dumps(_rows(source), _rows(options.against), options)
+            return compare_dumps(_read_rows(source), _read_rows(options.against), options)
         live = MemorySink()
         self.dump(context, cluster, live, DumpOptions())
-        return compare_dumps(_rows(source), live.data, options)
+        return compare_dumps(_read_rows(source), live.data, options)
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
-        """Swap the kept data back, or set a copy aside."""
+        """Undo the restore of `run`, by default the last: swap its kept data back, or set its copy aside.
+
+        If a restore died before its swap, only the data that it had loaded is removed.
+        """
         place = _place(context, cluster)
         if "new" in tell(context, place, "toylist").split():
             return self.clear(context, place)
-        kept, restores = undoable(context, place), read_restores(context, place)
+        files_by_run = undoable(context, place)
+        restores = read_restores(context, place)
         chosen = run or restores.to_undo()
-        if chosen not in kept:
+        if chosen not in files_by_run:
             return PutBack()
         steps = (Step("swap it back", Reversal.REVERSIBLE),)
         plan = Plan(f"undo the restore of run {chosen} in {cluster}", steps, self.gives_up)
         if not approved(context, place, plan, restores):
             return PutBack(chosen, planned_only=True)
-        self._meet_trouble()
+        self._inject_trouble()
         context.check_lease()
-        stays = f"kept.{context.run.id}.undo"
-        if kept[chosen].startswith(COPY):
-            tell(context, place, "toymove", kept[chosen], stays)
+        set_aside = f"kept.{context.run.id}.undo"
+        if files_by_run[chosen].startswith(COPY):
+            tell(context, place, "toymove", files_by_run[chosen], set_aside)
         else:
-            self.swap(context, place, kept[chosen], stays)
+            self.swap(context, place, files_by_run[chosen], set_aside)
         tell(context, place, "toyrecord", restores.swapped(context.run.id, context.run.job, undo=True).text)
-        return PutBack(chosen, ("box is what it was before",), (stays,))
+        return PutBack(chosen, ("box is what it was before",), (set_aside,))
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """The files beside the live one."""
+        """List the files that restores and undos have left beside the live data."""
         return list_kept(context, _place(context, cluster))
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-        """Drop them, if they are still what the plan has named."""
+        """Delete the chosen kept files, if they are still what the plan has named."""
         require_listed(chosen, self.kept(context, cluster))
         for data in chosen:
             context.check_lease()
             tell(context, _place(context, cluster), "toydrop", data.name)
 
     def swap(self, context: EngineContext, place: Place, chosen: str, stays: str) -> None:
-        """Swap the data in one step."""
+        """Make the file `chosen` live in one step, and keep the replaced data in the file `stays`."""
         tell(context, place, "toyswap", chosen, stays)
 
     def clear(self, context: EngineContext, place: Place) -> PutBack:
@@ -307,27 +321,26 @@ class ToyEngine(EngineSpec):
     def extract(
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, sink: DumpSink
     ) -> DumpProof:
-        """Load the files into a scratch server, and dump that."""
+        """Turn a member's captured files into a dump: load them into a scratch server, and dump that."""
         if not context.approve(Plan("make a dump of the files", (Step("in a pod of its own"),))):
             return DumpProof("scratch", "1", (), planned_only=True)
-        self._meet_trouble()
-        doing = "making a dump of the files"
-        helper = Helper(f"scratch-{context.run.id}", "toy:1", (), purpose=doing, cluster=cluster)
+        self._inject_trouble()
+        purpose = "making a dump of the files"
+        helper = Helper(f"scratch-{context.run.id}", "toy:1", (), purpose=purpose, cluster=cluster)
         with helper_pod(context, cluster.namespace, helper) as scratch:
-            for section, pieces in source.read([one.key for one in source.manifest.sections]):
-                digest = Algorithm(section.algorithm)
-                upload(context, scratch, ["toyload", "live"], pieces, what="the files", algorithm=digest)
+            keys = [section.key for section in source.manifest.sections]
+            for section, pieces in source.read(keys):
+                algorithm = Algorithm(section.algorithm)
+                upload(context, scratch, ["toyload", "live"], pieces, what="the files", algorithm=algorithm)
             return self.dumped(context, sink, scratch)
 
     @hookimpl
     def recover(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> PlannedRecovery:
-        """Replay the `log`."""
-        server, restores = (
-            replayed(context, self.log, options.target),
-            read_restores(context, _place(context, cluster)),
-        )
+        """Plan a point-in-time recovery, whose server has the rows that `log` has for the target."""
+        server = replayed(context, self.log, options.target)
+        restores = read_restores(context, _place(context, cluster))
         gives_up = self.gives_up if options.restore and not options.restore.only_adds else ()
         plan = Plan("", (Step("replay the log in a scratch server"),), gives_up, after=restores.last)
         return PlannedRecovery(plan, lambda: nullcontext(server))
@@ -336,7 +349,7 @@ class ToyEngine(EngineSpec):
     def changes(
         self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
     ) -> tuple[LoggedChange, ...]:
-        """Every commit rewrites all rows."""
+        """List the commits in `log` from `since` on. Each rewrites all rows, so `rows` filters none out."""
         commits = enumerate(sorted(self.log), 1)
         return tuple(
             LoggedChange(str(number), time, "UPDATE", DATABASE) for number, time in commits if time >= since
@@ -348,7 +361,9 @@ class ToyEngine(EngineSpec):
     ) -> AbstractContextManager[ScratchServer | None]:
         """Start an empty server in a pod of its own."""
         pods = context.kubernetes.list(PODS, cluster.namespace, labels=f"toy={cluster.name}")
-        kind = ServerKind(lambda _: "toy", "", lambda _: "", self._start, port=7)
+        kind = ServerKind(
+            title=lambda _: "toy", databases="", programs=lambda _: "", start=self._start, port=7
+        )
         return in_a_pod(kind, context, cluster, manifest, options, helper=Helper("", "toy:1", ()), pods=pods)
 
     def _start(
@@ -359,68 +374,90 @@ class ToyEngine(EngineSpec):
         options: DrillOptions,
         quarters: ScratchLocation,
     ) -> ScratchServer:
+        """Return the scratch server for a restore test. A toy server has no process to start."""
         del cluster, manifest, options
         return ToyScratch(context, quarters.place, self.dumped, self.sealed)
 
     @hookimpl
     def native(self, context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
-        """The operator needs seven seconds."""
+        """Request a backup by creating a resource for the imaginary operator, which takes seven seconds."""
         name = f"{cluster.name}-{context.run.id}"
         if not context.approve(Plan(f"have {cluster} backed up", (Step("ask the operator for it"),))):
             return NativeOutcome(name, "shelf", planned_only=True)
-        self._meet_trouble()
+        self._inject_trouble()
         context.check_lease()
-        begun = context.clock.now()
+        started = f"{context.clock.now():%Y-%m-%dT%H:%M:%SZ}"
         context.kubernetes.create(BACKUPS, cluster.namespace, {"metadata": {"name": name}})
         context.clock.sleep(7)
         try:
             context.kubernetes.get(BACKUPS, cluster.namespace, name)
         except HastewardError as error:
             raise RunFailed(f"what became of backup {name} is not known: {error.message}") from error
-        started, stopped = (f"{one:%Y-%m-%dT%H:%M:%SZ}" for one in (begun, context.clock.now()))
+        stopped = f"{context.clock.now():%Y-%m-%dT%H:%M:%SZ}"
         return NativeOutcome(name, "shelf", f"{cluster.name}-1", started, stopped, {"shelf": "the upper one"})
 
 
-def _tables(context: EngineContext, place: Place) -> list[str]:
+def _live_table_names(context: EngineContext, place: Place) -> list[str]:
     return list(tables_of(tell(context, place, "toydump").encode()))
 
 
-def _left_out(context: EngineContext, place: Place, selection: Selection) -> list[str]:
-    """The tables whose rows are not dumped."""
+def _excluded_tables(context: EngineContext, place: Place, selection: Selection) -> list[str]:
+    """Return the tables whose rows the selection excludes, and warn of exclusions that match nothing."""
     require_known(selection.databases)
     if not selection.holds(DATABASE):
         raise InvalidInput("the selection leaves no database")
-    found = {one: fnmatch.filter(_tables(context, place), one) for one in selection.exclude_table_data}
-    for name in (*selection.exclude_databases, *(one for one in found if not found[one])):
+    matches = {
+        pattern: fnmatch.filter(_live_table_names(context, place), pattern)
+        for pattern in selection.exclude_table_data
+    }
+    excluded = set()
+    unmatched = list(selection.exclude_databases)  # The only database is not among them.
+    for pattern, tables in matches.items():
+        excluded.update(tables)
+        if not tables:
+            unmatched.append(pattern)
+    for name in unmatched:
         context.reporter.emit(Warned("backup.no_match", f"{name} matches nothing"))
-    return sorted({table for tables in found.values() for table in tables})
+    return sorted(excluded)
 
 
-def _dumped(context: EngineContext, sink: DumpSink, place: Place, without: list[str]) -> DumpProof:
+def _write_dump(context: EngineContext, sink: DumpSink, place: Place, excluded: list[str]) -> DumpProof:
+    """Write a header and the server's rows to `sink`, without the rows of the `excluded` tables."""
     writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
     writer.text("head", "", HEAD)
-    writer.stream("body", DATABASE, place, ["toydump", *without], end_marker=END)
-    catalog = {"without_rows": {DATABASE: without}} if without else {}
+    writer.stream("body", DATABASE, place, ["toydump", *excluded], end_marker=END)
+    catalog = {"without_rows": {DATABASE: excluded}} if excluded else {}
     return DumpProof(str(place), "1", writer.sections, catalog)
 
 
-def _rows(source: RestoreSource) -> bytes:
-    return b"".join(bytes(piece) for _, pieces in source.read(["body:box"]) for piece in pieces)
+def _read_rows(source: RestoreSource) -> bytes:
+    """Read all rows of a backup into memory."""
+    rows = bytearray()
+    for _, pieces in source.read(["body:box"]):
+        for piece in pieces:
+            rows += piece
+    return bytes(rows)
 
 
 def _restore_beside(
     context: EngineContext, place: Place, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
-    """Load the database or the table under a temporary name, then give it its new one in one step."""
+    """Restore the database or a table as a copy named `options.rename`, which must not exist yet.
+
+    The copy is loaded under a temporary name, and then gets its final name in one step.
+    """
     require_known(options.databases)
-    name, rows, run = options.rename, _rows(source), context.run.id
+    name = options.rename
+    rows = _read_rows(source)
+    run = context.run.id
     if options.table:
         rows = one_table(rows, options.table, name)
-        taken, publish = _tables(context, place), ["toyadd", "new", f"kept.{run}.restore"]
+        existing_names = _live_table_names(context, place)
+        publish_command = ["toyadd", "new", f"kept.{run}.restore"]
     else:
-        taken = [DATABASE, *copies(tell(context, place, "toylist").split())]
-        publish = ["toymove", "new", f"{COPY}{run}.{name}"]
-    if name in taken:
+        existing_names = [DATABASE, *copies(tell(context, place, "toylist").split())]
+        publish_command = ["toymove", "new", f"{COPY}{run}.{name}"]
+    if name in existing_names:
         raise InvalidInput(f"{name} exists already")
     plan = Plan(f"restore a copy as {name}", (Step("load it beside", Reversal.REVERSIBLE),))
     restores = read_restores(context, place)
@@ -430,14 +467,16 @@ def _restore_beside(
     pieces = iter([memoryview(rows)])
     upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=Algorithm.SHA256)
     context.check_lease()
-    tell(context, place, *publish)
+    tell(context, place, *publish_command)
     return RestoreOutcome((name,), switched_off=() if options.table else (f"its clock: toystart {name}",))
 
 
 def of_namespace(
     found: Reading[tuple[FoundCluster, ...]], namespace: str
 ) -> Reading[tuple[FoundCluster, ...]]:
-    """Only the clusters in `namespace`, or all if it is ""."""
+    """Narrow a result of `discover` to the clusters in `namespace`; "" keeps all."""
     if not isinstance(found, Known):
         return found
-    return Known(tuple(one for one in found.value if namespace in {"", one.cluster.namespace}), found.source)
+    return Known(
+        tuple(item for item in found.value if namespace in {"", item.cluster.namespace}), found.source
+    )

@@ -1,4 +1,4 @@
-"""The acts that repair a member of the toy database."""
+"""The steps that repair a member of the toy database."""
 
 from __future__ import annotations
 
@@ -25,41 +25,43 @@ FILES, FILES_FORMAT = "toy.tar", "physical"
 
 def tell(context: EngineContext, place: Place, *argv: str) -> str:
     """Run a program and return its output. Raises RunFailed if it fails."""
-    done = capture(context, place, argv)
-    if done.exit_status:
-        raise RunFailed(f"{argv[0]} in {place}: {done.stderr}")
-    return done.stdout.decode()
+    answer = capture(context, place, argv)
+    if answer.exit_status:
+        raise RunFailed(f"{argv[0]} in {place}: {answer.stderr}")
+    return answer.stdout.decode()
 
 
 def acts(target: Target, source: str, *, keeps_old: bool) -> tuple[Act, ...]:
-    """The acts for one target. With `keeps_old`, its old data is deleted only when all members
-    are healthy.
+    """Return the steps that restart the target, or that rebuild it from the member `source`.
+
+    With `keeps_old`, its old data is deleted only when all members are healthy.
     """
     name = target.member
     if target.remediation is Remediation.RESTART:
         return (Act("start", "toystart", name, f"start {name}", Reversal.READ_ONLY),)
-    saved = Act("capture", CAPTURE, name, f"capture {name}", Reversal.READ_ONLY)
-    kept = {"kept": "old"} if keeps_old else {}
-    tidy = Act("tidy", "tidy", name, f"tidy up on {name}", Reversal.FORWARD_ONLY)
-    return (
-        fence(name),
-        *((saved,) if target.capture else ()),
-        Act("wipe", "toywipe", name, f"empty {name}", Reversal.FORWARD_ONLY, kept),
+    steps = [fence(name)]
+    if target.capture:
+        steps.append(Act("capture", CAPTURE, name, f"capture {name}", Reversal.READ_ONLY))
+    wipe_args = {"kept": "old"} if keeps_old else {}
+    steps += [
+        Act("wipe", "toywipe", name, f"empty {name}", Reversal.FORWARD_ONLY, wipe_args),
         Act(
             "clone", "toyclone", name, f"build {name} from {source}", Reversal.FORWARD_ONLY, {"from": source}
         ),
         Act("unfence", RELEASE, name, f"unfence {name}", Reversal.READ_ONLY, {"of": "fence"}),
-        *((tidy,) if keeps_old else ()),
-    )
+    ]
+    if keeps_old:
+        steps.append(Act("tidy", "tidy", name, f"tidy up on {name}", Reversal.FORWARD_ONLY))
+    return tuple(steps)
 
 
 def fence(name: str) -> Act:
-    """Stop the member's server, so that its files can be read and changed."""
+    """Return the step that stops a member's server, so that its files can be read and changed."""
     return Act("fence", "fence", name, f"fence {name}", Reversal.REVERSIBLE)
 
 
 def handlers(cluster: ClusterRef, order: HealRequest) -> StepHandlers:
-    """The handler for each kind of act."""
+    """Return the handler for each kind of repair step."""
     return {
         "fence": Fence(cluster),
         CAPTURE: Capture(cluster, order),
@@ -75,7 +77,7 @@ class _Step(StepHandler):
     cluster: ClusterRef
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Never called, because the act is read-only or forward-only."""
+        """Fail the test: a read-only or forward-only step must never be undone."""
         raise AssertionError(f"{act.text} was taken back")
 
 
@@ -83,24 +85,25 @@ class Fence(_Step):
     """Adds a member to the ConfigMap of fences. Undo removes it only if this act has added it."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Record whether the member is fenced already."""
-        return {"ours": "no" if act.member in fences(context, self.cluster)[1] else "yes"}
+        """Record whether the fence will be ours, so that an undo never lifts somebody else's fence."""
+        _, fenced = fences(context, self.cluster)
+        return {"ours": "no" if act.member in fenced else "yes"}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Add the member, unless it is there."""
+        """Add the member to the ConfigMap of fences, unless it is fenced already."""
         body, names = fences(context, self.cluster)
         if act.member not in names:
             set_fences(context, self.cluster, body, names | {act.member})
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Remove the member, unless somebody else has fenced it."""
+        """Lift the member's fence, unless somebody else had set it."""
         body, names = fences(context, self.cluster)
         if memo["ours"] == "yes" and act.member in names:
             set_fences(context, self.cluster, body, names - {act.member})
 
 
 def set_fences(context: EngineContext, cluster: ClusterRef, body: Json, names: set[str]) -> None:
-    """Replace the ConfigMap if it is unchanged."""
+    """Store `names` as the fenced members. Fails if the ConfigMap has changed since it was read as `body`."""
     new = body | {"data": {"names": ",".join(sorted(names))}}
     context.kubernetes.replace(CONFIG_MAPS, cluster.namespace, FENCES, new)
 
@@ -124,16 +127,16 @@ class Capture(_Step):
 
 @dataclass(frozen=True, slots=True)
 class ProgramStep(_Step):
-    """Runs the program that is named like the kind of the act. If it changes files, the server must be
-    fenced.
-    """
+    """Runs the program named by the step's kind. One that changes files needs the server to be `fenced`."""
 
     fenced: bool = True
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Run the program; it is idempotent."""
-        if self.fenced and act.member not in fences(context, self.cluster)[1]:
-            raise RunFailed(f"{act.member} is not fenced")
+        """Run the step's program in the member's pod. Running it twice does no harm."""
+        if self.fenced:
+            _, fenced_members = fences(context, self.cluster)
+            if act.member not in fenced_members:
+                raise RunFailed(f"{act.member} is not fenced")
         context.check_lease()
         tell(context, pod(self.cluster, act.member), act.kind, *act.args.values())
 
@@ -142,11 +145,11 @@ class Tidy(_Step):
     """Deletes the old data when all members are healthy."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
-        """Postpone the act as long as a member is not healthy."""
+        """Delete the member's old data. While any member is unhealthy, return the reason to postpone that."""
         report = judge(self.cluster, collect(context, self.cluster), ())
-        for one in report.assessments:
-            if one.health is not Health.HEALTHY:
-                return f"{one.member} is not well"
+        for assessment in report.assessments:
+            if assessment.health is not Health.HEALTHY:
+                return f"{assessment.member} is not well"
         context.check_lease()
         tell(context, pod(self.cluster, act.member), "toydrop", "old")
         return None

@@ -23,20 +23,23 @@ class ToyRecovered:
     rows: bytes
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
-        """The rows of that moment."""
+        """Write the rows as they were at the recovered moment to `sink`."""
         require_known(options.selection.databases)
         writer = SectionWriter(self.context, sink, Algorithm.BLAKE2B_256)
         writer.text("body", DATABASE, self.rows)
         return DumpProof("scratch", "1", writer.sections)
 
     def keep(self) -> KeptServer:
-        """It has no process that could stay."""
+        """Pretend to keep the recovered server for the user. It has no process that could stay."""
         return KeptServer(f"recovered.{self.context.run.id}", "toylook")
 
 
 def replayed(context: EngineContext, log: Mapping[datetime, bytes], target: RecoveryTarget) -> ToyRecovered:
-    """The id of a commit is its number, from 1."""
-    times = [time for time in sorted(log) if time <= (target.time or time)]
+    """Return a server with the rows of the last commit within `target`. Raises Refused if there is none.
+
+    `log` has all rows as they were after each commit. `target.before` is a commit's number, counted from 1.
+    """
+    times = [time for time in sorted(log) if target.time is None or time <= target.time]
     if target.before:
         times = times[: int(target.before) - 1]
     if not times:

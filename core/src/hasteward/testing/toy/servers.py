@@ -47,19 +47,20 @@ class ToyServers:
 
     @live.setter
     def live(self, data: bytes) -> None:
+        """Replace the data on the primary, and on every replica that was in sync with it."""
         before = self.live
         for files in self.files.values():
             if files.get("live", b"") == before:
                 files["live"] = data
 
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
-        """Run a program in a pod."""
-        program, *words = argv
+        """Simulate one of the toy database's programs in a pod, and return its output and exit status."""
+        program, *arguments = argv
         self.on_run(program)
         if pod.name in self.hanging:
             if pod.name not in self.fenced():
                 return _failed("it does not answer")
-            self.hanging -= {pod.name} - self.stubborn
+            self.hanging -= {pod.name} - self.stubborn  # The fence ends the hang, unless it is stubborn.
         files = self.files.setdefault(pod.name, {})
         if program == "toydump" and pod.name in self.stopped:
             return _failed("the server is down")
@@ -67,16 +68,19 @@ class ToyServers:
             self.stopped -= {pod.name} - self.stubborn
             return Result()
         if program == "toyrecord":
-            (self.restores,) = words
+            (self.restores,) = arguments
             return Result()
-        if program == "toydump" and words:
+        if program == "toydump" and arguments:
             lines = files["live"].splitlines(keepends=True)
-            return Result(b"".join(one for one in lines if one.decode().split()[0] not in words))
-        said = self._said(pod.name, files).get(program)
-        return _changed(self, files, program, words, stdin) if said is None else Result(said)
+            # The arguments are the tables to leave out.
+            return Result(b"".join(line for line in lines if line.decode().split()[0] not in arguments))
+        output = self._read_only_outputs(pod.name, files).get(program)
+        if output is not None:
+            return Result(output)
+        return _change_files(self, files, program, arguments, stdin)
 
-    def _said(self, name: str, files: Files) -> dict[str, bytes]:
-        """The output of the read-only programs."""
+    def _read_only_outputs(self, name: str, files: Files) -> dict[str, bytes]:
+        """Return what each read-only program would print in the pod `name`, by program."""
         live = files.get("live", b"")
         return {
             "toylook": (b"down\n" if name in self.stopped else b"up\n") + live,
@@ -88,9 +92,11 @@ class ToyServers:
         }
 
 
-def _changed(servers: ToyServers, files: Files, program: str, words: list[str], stdin: bytes) -> Result:
-    """Run a program that changes files."""
-    match program, words:
+def _change_files(
+    servers: ToyServers, files: Files, program: str, arguments: list[str], stdin: bytes
+) -> Result:
+    """Simulate a program that changes the `files` of one pod. An unknown program or source file fails."""
+    match program, arguments:
         case "env", _:  # the kit tests whether a scratch pod can reach anything; it cannot
             pass
         case "toyload", [target]:
@@ -100,7 +106,9 @@ def _changed(servers: ToyServers, files: Files, program: str, words: list[str], 
         case "toymove", [source, target] if source in files:
             files[target] = files.pop(source)
         case "toyswap", [source, kept] if source in files:
-            files[kept], new = files["live"], files.pop(source)
+            old = files["live"]
+            new = files.pop(source)
+            files[kept] = old
             if files is servers.primary:
                 servers.live = new
             files["live"] = new
@@ -108,13 +116,20 @@ def _changed(servers: ToyServers, files: Files, program: str, words: list[str], 
             files[kept] = files["live"]
             servers.live = files.pop(source) + files["live"]
         case "toywipe", kept:
-            files.update(dict.fromkeys(kept, files["live"]) if files["live"] else {})
-            files["live"] = b""
+            _wipe(files, keep_as=kept)
         case "toyclone", [source]:
             files["live"] = servers.files[source]["live"]
         case _:
             return _failed("no such thing")
     return Result()
+
+
+def _wipe(files: Files, keep_as: list[str]) -> None:
+    """Empty the live data, after copying it to each file in `keep_as`."""
+    if files["live"]:  # A repeated wipe must not overwrite the kept data.
+        for name in keep_as:
+            files[name] = files["live"]
+    files["live"] = b""
 
 
 def _failed(why: str) -> Result:

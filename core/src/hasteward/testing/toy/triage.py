@@ -38,27 +38,28 @@ class Member:
 
 
 def pod(cluster: ClusterRef, member: str) -> PodRef:
-    """The pod of a member."""
+    """Return a reference to the container of a member's server."""
     return PodRef(cluster.namespace, member, "main")
 
 
 def fences(context: EngineContext, cluster: ClusterRef) -> tuple[Json, set[str]]:
-    """The ConfigMap, and the names in it."""
+    """Read the ConfigMap of fences, and return it with the names of the fenced members."""
     body = context.kubernetes.get(CONFIG_MAPS, cluster.namespace, FENCES)
-    return body, set(filter(None, body["data"]["names"].split(",")))
+    return body, {name for name in body["data"]["names"].split(",") if name}
 
 
 def collect(context: EngineContext, cluster: ClusterRef) -> list[Member]:
     """Read all members at the same time."""
-    found = context.kubernetes.list(PODS, cluster.namespace, labels=f"toy={cluster.name}")
-    if not found:
+    pods = context.kubernetes.list(PODS, cluster.namespace, labels=f"toy={cluster.name}")
+    if not pods:
         raise InvalidInput(f"no pod in namespace {cluster.namespace} has the label toy={cluster.name}")
-    names = [str(body["metadata"]["name"]) for body in found]
+    names = [str(body["metadata"]["name"]) for body in pods]
     answers = capture_each(context, [Question(pod(cluster, name), ["toylook"]) for name in names])
-    return [Member(name, _understood(answer)) for name, answer in zip(names, answers, strict=True)]
+    return [Member(name, _parse_toylook(answer)) for name, answer in zip(names, answers, strict=True)]
 
 
-def _understood(answer: Captured | HastewardError) -> Reading[tuple[bool, tuple[bytes, ...]]]:
+def _parse_toylook(answer: Captured | HastewardError) -> Reading[tuple[bool, tuple[bytes, ...]]]:
+    """Parse the output of ``toylook``, a line ``up`` or ``down`` and then the data, into (is up, lines)."""
     if isinstance(answer, HastewardError):
         return Unread(answer.message)
     if answer.exit_status:
@@ -68,69 +69,92 @@ def _understood(answer: Captured | HastewardError) -> Reading[tuple[bool, tuple[
 
 
 def judge(cluster: ClusterRef, members: Sequence[Member], fenced: Collection[str]) -> TriageReport:
-    """The report. The first member is the primary, and the others are compared with it."""
+    """Build the triage report. The first member is the primary, and the others are compared with it."""
     primary = members[0]
-    assessments = tuple(_assess(one, primary, fenced) for one in members)
-    unread = [one for one in assessments if one.missing]
-    branches = [one for one in assessments if one.branch is not None and not one.branch.empty]
-    ahead = [one.member for one in branches if one.details["lacks"] == 0]
-    same = tuple(one.member for one in assessments if one.branch is None and one.details.get("lacks") == 0)
+    assessments = tuple(_assess(member, primary, fenced) for member in members)
+    unread = [assessment for assessment in assessments if assessment.missing]
+    with_own_rows = [
+        assessment
+        for assessment in assessments
+        if assessment.branch is not None and not assessment.branch.empty
+    ]
+    ahead = [assessment.member for assessment in with_own_rows if assessment.details["lacks"] == 0]
+    in_sync = tuple(
+        assessment.member
+        for assessment in assessments
+        if assessment.branch is None and assessment.details.get("lacks") == 0
+    )
     if unread:
         authority = Authority.UNDETERMINABLE
-        reason = "; ".join(f"{one.member}: {one.missing[0]}" for one in unread)
-    elif branches:
+        reason = "; ".join(f"{assessment.member}: {assessment.missing[0]}" for assessment in unread)
+    elif with_own_rows:
         authority = Authority.LEADER_NOT_PRIMARY if ahead else Authority.DIVERGED
-        reason = f"{branches[0].member} holds what {primary.name} lacks"
+        reason = f"{with_own_rows[0].member} holds what {primary.name} lacks"
     else:
-        authority, reason = Authority.PROVABLE, f"{primary.name} holds all there is"
+        authority = Authority.PROVABLE
+        reason = f"{primary.name} holds all there is"
+    # An assessment has details only if the member's files were read, even if they were not understood.
+    were_all_files_read = all(assessment.details for assessment in unread)
     return TriageReport(
         cluster,
         authority,
         reason,
         assessments,
-        tuple(_diagnose(one) for one in assessments if one.health is Health.DOWN),
-        newest=tuple(ahead) or same,
+        tuple(_diagnose(assessment) for assessment in assessments if assessment.health is Health.DOWN),
+        newest=tuple(ahead) or in_sync,
         primaries=(primary.name,),
-        donors=tuple(one.member for one in assessments if one.health is Health.HEALTHY),
-        illegible=tuple(one.member for one in unread) if all(one.details for one in unread) else (),
+        donors=tuple(assessment.member for assessment in assessments if assessment.health is Health.HEALTHY),
+        illegible=tuple(assessment.member for assessment in unread) if were_all_files_read else (),
     )
 
 
-def _diagnose(one: Assessment) -> Diagnosis:
-    evidence = (*one.evidence, f"it lacks {one.details['lacks']} lines")
-    return Diagnosis("toy.down", Severity.CRITICAL, one.reason, evidence, "repair it", one.member)
+def _diagnose(assessment: Assessment) -> Diagnosis:
+    """Build the diagnosis of a member that is down."""
+    evidence = (*assessment.evidence, f"it lacks {assessment.details['lacks']} lines")
+    return Diagnosis(
+        "toy.down", Severity.CRITICAL, assessment.reason, evidence, "repair it", assessment.member
+    )
 
 
-def _assess(one: Member, primary: Member, fenced: Collection[str]) -> Assessment:
-    role, ordinal = "primary" if one is primary else "replica", int(one.name.rpartition("-")[2])
-    if not isinstance(one.read, Known) or not isinstance(primary.read, Known):
+def _assess(member: Member, primary: Member, fenced: Collection[str]) -> Assessment:
+    """Assess a member by comparing its lines with the primary's: what it lacks, and what only it has."""
+    role = "primary" if member is primary else "replica"
+    ordinal = int(member.name.rpartition("-")[2])
+    if not isinstance(member.read, Known) or not isinstance(primary.read, Known):
         # without the data of the primary, nothing can be compared
-        why = next(each.read.reason for each in (one, primary) if isinstance(each.read, Unread))
-        return Assessment(one.name, role, Health.UNDETERMINABLE, (), (why,), ordinal=ordinal)
-    (runs, lines), (_, wanted) = one.read.value, primary.read.value
+        why = next(server.read.reason for server in (member, primary) if isinstance(server.read, Unread))
+        return Assessment(member.name, role, Health.UNDETERMINABLE, (), (why,), ordinal=ordinal)
+    is_running, lines = member.read.value
+    _, primary_lines = primary.read.value
     if lines[:1] == (GARBLED,):
-        why, details = "its files give no position", {"lacks": len(wanted)}
-        return Assessment(one.name, role, Health.DOWN, (), (why,), details, ordinal, Remediation.RESEED, why)
-    own, lacks = Counter(lines) - Counter(wanted), (Counter(wanted) - Counter(lines)).total()
-    commits = sum(count for line, count in own.items() if not line.startswith(b"--"))
-    remediation, reason = _remedy(runs=runs, same=not own and not lacks, fenced=one.name in fenced)
+        why = "its files give no position"
+        details = {"lacks": len(primary_lines)}
+        return Assessment(
+            member.name, role, Health.DOWN, (), (why,), details, ordinal, Remediation.RESEED, why
+        )
+    own_lines = Counter(lines) - Counter(primary_lines)
+    missing_count = (Counter(primary_lines) - Counter(lines)).total()
+    commits = sum(count for line, count in own_lines.items() if not line.startswith(b"--"))
+    remediation, reason = _remedy(
+        is_running=is_running, is_in_sync=not own_lines and not missing_count, is_fenced=member.name in fenced
+    )
     return Assessment(
-        one.name,
+        member.name,
         role,
         Health.DOWN if reason else Health.HEALTHY,
         (f"it holds {len(lines)} lines",),
-        details={"lacks": lacks},
+        details={"lacks": missing_count},
         ordinal=ordinal,
         remediation=remediation,
         reason=reason,
-        branch=Branch(f"rows of its own: {commits}", commits) if own else None,
+        branch=Branch(f"rows of its own: {commits}", commits) if own_lines else None,
     )
 
 
-def _remedy(*, runs: bool, same: bool, fenced: bool) -> tuple[Remediation, str]:
-    """The least that helps, and the reason; "" if nothing is wrong."""
-    if not same:
+def _remedy(*, is_running: bool, is_in_sync: bool, is_fenced: bool) -> tuple[Remediation, str]:
+    """Return the least invasive remedy for a member with its reason, which is "" if nothing is wrong."""
+    if not is_in_sync:
         return Remediation.RESEED, "it does not hold what the primary holds"
-    if not runs:
+    if not is_running:
         return Remediation.RESTART, "its server is stopped"
-    return Remediation.NONE, "it is fenced" if fenced else ""
+    return Remediation.NONE, "it is fenced" if is_fenced else ""

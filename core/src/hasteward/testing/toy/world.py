@@ -48,10 +48,7 @@ class ToyWorld(World):
             content=lambda: self.servers.live,
             damage=self._damage,
             read=self._read,
-            residue=lambda: [
-                self.fences,
-                *("new" for files in self.servers.files.values() if "new" in files),
-            ],
+            residue=self._residue,
         )
         self.add(CLUSTER)
         self.harm(state, f"{CLUSTER.name}-3")
@@ -70,12 +67,22 @@ class ToyWorld(World):
         create(BOXES, cluster.name, {})
         create(CONFIG_MAPS, FENCES, {"data": {"names": THEIRS}})
 
+    def _residue(self) -> list[str]:
+        """Return what a run could leave behind: the fences, and ``new`` for each unfinished load."""
+        unfinished_loads = ["new" for files in self.servers.files.values() if "new" in files]
+        return [self.fences] + unfinished_loads
+
     def _damage(self) -> None:
+        """Overwrite the live data, so that a restore has an effect."""
         self.servers.live = b"damaged\n" + END
 
     def _read(self, database: str, table: str) -> Any:
+        """Return the primary's rows of a database, or only of `table` if one is named; None if it is
+        missing.
+        """
         files = self.servers.primary
-        rows = files.get("live" if database == DATABASE else copies(files).get(database, ""))
+        file_name = "live" if database == DATABASE else copies(files).get(database, "")
+        rows = files.get(file_name)
         return tables_of(rows).get(table) if rows and table else rows
 
     def harm(self, state: str, *members: str) -> None:
@@ -90,10 +97,12 @@ class ToyWorld(World):
         return str(body["data"]["names"])
 
     def picture(self, *, lease: bool = True, versions: bool = True, helpers: bool = True) -> Picture:
-        """Includes every file of every member."""
-        found = super().picture(lease=lease, versions=versions, helpers=helpers)
+        """Return the state to compare, including every member's files and which servers are stopped or
+        hang.
+        """
+        picture = super().picture(lease=lease, versions=versions, helpers=helpers)
         servers = (self.servers.files, sorted(self.servers.stopped), sorted(self.servers.hanging))
-        return replace(found, objects=f"{found.objects}\n{servers}")
+        return replace(picture, objects=f"{picture.objects}\n{servers}")
 
     def with_capture(self, files: bytes = ROWS) -> Self:
         """Add a capture of the second member's files to the repository, as a repair does."""
@@ -108,53 +117,53 @@ class ToyWorld(World):
         return self
 
     def on_a_host(self) -> Self:
-        """Turn it into a primary without Kubernetes, as with ``--via``."""
+        """Make this world's primary run on a host without Kubernetes, as with ``--via``."""
         primary = PodRef("", next(iter(self.servers.files)), "")
         self.host = FakeHost(lambda _place, argv, stdin: self.servers(primary, argv, stdin))
         return self
 
 
-def _healthy(_servers: ToyServers, _name: str) -> None:
-    """Nothing is wrong."""
+def _leave_healthy(_servers: ToyServers, _name: str) -> None:
+    """Leave the member as it is, for the state ``healthy``."""
 
 
-def _torn(servers: ToyServers, name: str) -> None:
-    """The member lacks rows and must be copied again."""
+def _make_torn(servers: ToyServers, name: str) -> None:
+    """Cut the last two lines off the member's data, so that it must be copied again."""
     servers.files[name]["live"] = b"".join(servers.live.splitlines(keepends=True)[:-2])
 
 
-def _stopped(servers: ToyServers, name: str) -> None:
-    """The server is stopped."""
+def _make_stopped(servers: ToyServers, name: str) -> None:
+    """Stop the member's server."""
     servers.stopped.add(name)
 
 
-def _diverged(servers: ToyServers, name: str) -> None:
-    """The member lacks rows, and has one that no other member has."""
+def _make_diverged(servers: ToyServers, name: str) -> None:
+    """Replace the member's rows with a row that no other member has."""
     servers.files[name]["live"] = f"a row that only {name} has\n".encode() + END
 
 
-def _newer(servers: ToyServers, name: str) -> None:
-    """The member has all rows, and one that the primary lacks."""
+def _make_newer(servers: ToyServers, name: str) -> None:
+    """Give the member all of the primary's rows, and one more."""
     servers.files[name]["live"] = f"a row that only {name} has\n".encode() + servers.live
 
 
-def _illegible(servers: ToyServers, name: str) -> None:
-    """The member's files can be read, but not understood."""
+def _make_illegible(servers: ToyServers, name: str) -> None:
+    """Garble the member's files, so that they can be read but not understood."""
     servers.files[name]["live"] = GARBLED + b"\n" + END
 
 
-def _hanging(servers: ToyServers, name: str) -> None:
-    """The server answers nothing until it was fenced."""
+def _make_hanging(servers: ToyServers, name: str) -> None:
+    """Make the member's server answer nothing until it is fenced."""
     servers.hanging.add(name)
 
 
 #: the states of a member
 STATES: Mapping[str, Callable[[ToyServers, str], None]] = {
-    "healthy": _healthy,
-    "torn": _torn,
-    "stopped": _stopped,
-    "diverged": _diverged,
-    "newer": _newer,
-    "hanging": _hanging,
-    "illegible": _illegible,
+    "healthy": _leave_healthy,
+    "torn": _make_torn,
+    "stopped": _make_stopped,
+    "diverged": _make_diverged,
+    "newer": _make_newer,
+    "hanging": _make_hanging,
+    "illegible": _make_illegible,
 }
