@@ -15,7 +15,7 @@ SHORTEST = 4
 #: a secret that could also be a word, a name or a number in a message
 _WORD_LIKE = re.compile(r"[A-Za-z0-9_.-]{1,32}")
 #: where a value appears as a secret: alone on its line, or after a name such as ``password=``
-_SHOWN_AS_SECRET = (
+_LABELLED_VALUE = (
     r"(?m)(^[ \t]*(?={0}[ \t]*$)"
     r"""|(?i:pass\w*|pwd|secret\w*|token|key)(?:=|["']: ?)["']?){0}(?![\w.-])"""
 )
@@ -55,7 +55,7 @@ class Secrets:
             if secret not in text:
                 continue
             if self._is_word(secret):
-                text = re.sub(_SHOWN_AS_SECRET.format(re.escape(secret)), r"\1***", text)
+                text = re.sub(_LABELLED_VALUE.format(re.escape(secret)), r"\1***", text)
             else:
                 text = text.replace(secret, "***")
         return without_passwords(text)

@@ -39,7 +39,7 @@ def _public_name(full_name: str) -> str | None:
     """Return ``hasteward.NAME`` if `full_name` reaches that public name through a private module of core."""
     module, _, name = full_name.rpartition(".")
     is_private_module = module.startswith("hasteward.") and module != "hasteward.app.front"
-    if not is_private_module or name not in hasteward.__all__:
+    if not is_private_module or not hasattr(hasteward, name):
         return None
     try:
         value = resolve_name(f"{module}:{name}")
