@@ -107,7 +107,7 @@ class _Inventory:
 
     @property
     def reading(self) -> Reading[int]:
-        """Whether both were listed."""
+        """The number of pods if both pods and PVCs were listed, otherwise the failed reading."""
         if not isinstance(self.pods, Known):
             return self.pods
         if not isinstance(self.claims, Known):
@@ -126,7 +126,7 @@ def collect(
 
     Raises InvalidInput if the cluster does not exist.
     """
-    evidence = _collect(context, cluster, facts or read_cluster(context, cluster), watch)
+    evidence = _collect_once(context, cluster, facts or read_cluster(context, cluster), watch)
     if context.depth < Depth.DEEP:
         return evidence
     deadline = context.clock.monotonic() + _RESTLESS_SECONDS
@@ -134,37 +134,37 @@ def collect(
         names = [member.name for member in evidence.members if _was_restarting(member)]
         # The back-off of a crash loop doubles, and behind our gate the operator's recovery Jobs end. While
         # the operator starts the members of a recovered cluster, there is no time to wait for either.
-        serves = bool(components(evidence)) and work_of(evidence) is not Work.RECOVERING
-        passes = serves or is_shut(evidence)
-        started = any(_needs_stop(member) for member in evidence.members)
-        if (
-            not names
-            or not passes
-            or (tries >= _TRIES and (not started or context.clock.monotonic() > deadline))
-        ):
+        is_serving = bool(components(evidence)) and work_of(evidence) is not Work.RECOVERING
+        can_wait = is_serving or is_shut(evidence)
+        files_in_use = any(_needs_stop(member) for member in evidence.members)
+        if not names or not can_wait:
             break
-        were = "were" if names[1:] else "was"
+        if tries >= _TRIES and (not files_in_use or context.clock.monotonic() > deadline):
+            break
+        were = "were" if len(names) > 1 else "was"
         context.reporter.emit(StepDone("triage", f"{listed(names)} {were} being restarted; reading again"))
         context.clock.sleep(_RESTART_SECONDS)
-        evidence = _collect(context, cluster, read_cluster(context, cluster), watch)
+        evidence = _collect_once(context, cluster, read_cluster(context, cluster), watch)
     return evidence
 
 
 def _needs_stop(member: MemberEvidence) -> bool:
+    """Return whether the member's files can only be read after stopping whatever uses them."""
     return isinstance(member.files, Unread) and BY_STOP in member.files.reason
 
 
 def _was_restarting(member: MemberEvidence) -> bool:
-    """Whether its server was started or stopped during the read."""
+    """Return whether the member's server was started or stopped during the read."""
     if not isinstance(member.pod, Known) or member.pod.value.ready:
         return _needs_stop(member)
     ending = member.pod.value.restarts > 0 and _is_silent(member)
     return _needs_stop(member) or ending or (member.stale_bootstrap and has_no_socket(member))
 
 
-def _collect(
+def _collect_once(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, watch: Callable[[], None]
 ) -> Evidence:
+    """Read all evidence about the cluster once. Raises InvalidInput if the MariaDB does not use Galera."""
     if not facts.galera:
         raise InvalidInput(
             f"MariaDB {cluster.namespace}/{cluster.name}: {SINGLE_SERVER}",
@@ -178,11 +178,13 @@ def _collect(
     if isinstance(stateful_set, Known):
         facts = replace(facts, template=stateful_set.value.template)
     inventory = _Inventory(
-        _list(context, cluster, PODS, "pods"), _list(context, cluster, PERSISTENT_VOLUME_CLAIMS, "claims")
+        _list_by_name(context, cluster, PODS, "pods"),
+        _list_by_name(context, cluster, PERSISTENT_VOLUME_CLAIMS, "claims"),
     )
     secret = password(context, cluster, facts)
     members = tuple(
-        _member(context, cluster, facts, inventory, name) for name in _names(cluster, facts, inventory)
+        _initial_evidence(context, cluster, facts, inventory, name)
+        for name in _member_names(cluster, facts, inventory)
     )
     if isinstance(secret, Forbidden) and _may_not_exec(context, cluster):
         members = tuple(replace(member, view_only=True) for member in members)
@@ -196,8 +198,9 @@ def _collect(
 
 
 def _may_not_exec(context: EngineContext, cluster: ClusterRef) -> bool:
-    found = attempt("our rights", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec"))
-    return isinstance(found, Known) and not found.value
+    """Return whether exec into pods is known to be forbidden; False if the check itself fails."""
+    allowed = attempt("our rights", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec"))
+    return isinstance(allowed, Known) and not allowed.value
 
 
 def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
@@ -206,12 +209,12 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
         body = context.kubernetes.get(MARIADBS, cluster.namespace, cluster.name)
     except ApiNotFound as error:
         try:
-            ours = ", ".join(name_of(row) for row in context.kubernetes.list(MARIADBS, cluster.namespace))
+            existing = ", ".join(name_of(row) for row in context.kubernetes.list(MARIADBS, cluster.namespace))
         except HastewardError:
-            ours = ""
+            existing = ""
         raise InvalidInput(
             f"there is no MariaDB {cluster.namespace}/{cluster.name}",
-            hint=f"existing: {ours}" if ours else f"kubectl get mariadbs -n {cluster.namespace}",
+            hint=f"existing: {existing}" if existing else f"kubectl get mariadbs -n {cluster.namespace}",
             code="cluster.not_found",
         ) from error
     try:
@@ -224,15 +227,17 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
         ) from error
 
 
-def _list(context: EngineContext, cluster: ClusterRef, resource: Resource, what: str) -> Reading[Rows]:
+def _list_by_name(
+    context: EngineContext, cluster: ClusterRef, resource: Resource, what: str
+) -> Reading[Rows]:
     return attempt(
         f"the list of {what}",
         lambda: {name_of(row): row for row in context.kubernetes.list(resource, cluster.namespace)},
     )
 
 
-def _names(cluster: ClusterRef, facts: ClusterFacts, inventory: _Inventory) -> list[str]:
-    """All members of the set, and pods or claims with higher numbers that a scale-down may have left."""
+def _member_names(cluster: ClusterRef, facts: ClusterFacts, inventory: _Inventory) -> list[str]:
+    """Return the names of the declared members, then of members whose pod or PVC a scale-down has left."""
     prefix = f"{cluster.name}-"
     names = [f"{prefix}{number}" for number in range(facts.replicas)]
     extra = set[str]()
@@ -254,10 +259,11 @@ def _runs_server(body: Mapping[str, Any]) -> bool:
     return any(row.get("name") == CONTAINER for row in containers)
 
 
-def _member(
+def _initial_evidence(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, inventory: _Inventory, name: str
 ) -> MemberEvidence:
-    pod = _pod(inventory, name)
+    """Build a member's evidence from its pod, PVC and logs. Its server and files are read later."""
+    pod = _pod_facts(inventory, name)
     stopping = isinstance(pod, Known) and pod.value.running and pod.value.terminating
     unasked = Unread(f"{name}: its server {'is being stopped' if stopping else 'does not run'}")
     gated_pod = _gated_pod(inventory, name)
@@ -265,7 +271,7 @@ def _member(
         name=name,
         ordinal=int(name.rpartition("-")[2]),
         pod=pod,
-        claim=_claim(inventory, name),
+        claim=_pvc_facts(inventory, name),
         server=pod if isinstance(pod, Unread) else unasked,
         files=Unread(f"{name}: its files were not read"),
         recovered=Unread("the position in InnoDB was not recovered"),
@@ -281,8 +287,8 @@ def read_pods(
     context: EngineContext, cluster: ClusterRef, names: Sequence[str]
 ) -> dict[str, Reading[PodFacts]]:
     """The pods of these members now."""
-    pods = _list(context, cluster, PODS, "pods")
-    return {name: _pod(_Inventory(pods, pods), name) for name in names}
+    pods = _list_by_name(context, cluster, PODS, "pods")
+    return {name: _pod_facts(_Inventory(pods, pods), name) for name in names}
 
 
 def _gated_pod(inventory: _Inventory, name: str) -> str:
@@ -294,7 +300,8 @@ def _gated_pod(inventory: _Inventory, name: str) -> str:
     return f"{metadata.get('uid')}/{metadata.get('resourceVersion')}"
 
 
-def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
+def _pod_facts(inventory: _Inventory, name: str) -> Reading[PodFacts]:
+    """Return the facts of a member's pod. A pod held by our scheduling gate counts as Absent."""
     match inventory.pods:
         case Known(rows):
             if name not in rows:
@@ -306,7 +313,8 @@ def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
             return Unread(why)
 
 
-def _claim(inventory: _Inventory, name: str) -> Reading[ClaimFacts]:
+def _pvc_facts(inventory: _Inventory, name: str) -> Reading[ClaimFacts]:
+    """Return the facts of a member's PVC; Unread without the list of pods, which shows who uses the PVC."""
     match inventory.claims, inventory.pods:
         case Known(claims), Known(pods):
             if claim_of(name) not in claims:
@@ -335,7 +343,7 @@ def _with_servers(
         tries += 1
         members = _query_members(context, cluster, evidence.members, secret)
         evidence = replace(evidence, members=_with_new_pods(context, cluster, members))
-        if not _settled(evidence):
+        if not _answers_agree(evidence):
             enough = tries >= _TRIES
         else:
             late = context.clock.monotonic() - begun > _ENDING_SECONDS
@@ -348,36 +356,45 @@ def _with_servers(
 def _with_stalls(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, secret: Reading[str]
 ) -> Evidence:
-    """Watch the servers that pause all commits: under load that is normal, as long as they make progress."""
+    """Mark as stalled the servers that pause all commits and whose seqno stands still for some seconds.
+
+    Pausing commits is normal under load, as long as the server makes progress.
+    """
     begun, stuck = context.clock.monotonic(), _throttling(evidence.members)
     while stuck and context.clock.monotonic() - begun < _STALL_SECONDS:
         context.clock.sleep(1)
         evidence = _with_servers(context, cluster, evidence, secret)
         stuck &= _throttling(evidence.members)
     members = tuple(
-        replace(one, server=Known(replace(one.server.value, stalled=True), one.server.source))
-        if isinstance(one.server, Known) and (one.name, one.server.value.seqno) in stuck
-        else one
-        for one in evidence.members
+        replace(member, server=Known(replace(member.server.value, stalled=True), member.server.source))
+        if isinstance(member.server, Known) and (member.name, member.server.value.seqno) in stuck
+        else member
+        for member in evidence.members
     )
     return replace(evidence, members=members)
 
 
 def _throttling(members: tuple[MemberEvidence, ...]) -> set[tuple[str, int]]:
-    """The members that pause all commits, each with its seqno."""
-    servers = ((one.name, server_of(one)) for one in members)
-    return {
-        (name, server.seqno) for name, server in servers if server and server.primary and server.throttling
-    }
+    """Return the name and seqno of each member of a Primary component that pauses all commits."""
+    throttling = set()
+    for member in members:
+        server = server_of(member)
+        if server and server.primary and server.throttling:
+            throttling.add((member.name, server.seqno))
+    return throttling
 
 
 def _may_have_ended(evidence: Evidence) -> bool:
+    """Return whether no Primary component is known and a possible writer's container did not answer.
+
+    Such a server may have just exited, which its pod reports only a little later.
+    """
     silent = [member.name for member in evidence.members if _is_silent(member)]
     return not components(evidence) and bool(set(silent) & set(unasked(evidence)))
 
 
 def _is_silent(member: MemberEvidence) -> bool:
-    """Whether its container runs, as its pod says, but no command could be run in it."""
+    """Return whether the member's pod reports a running container in which no command could be run."""
     return member.alive and isinstance(member.server, Unread) and not isinstance(member.volume, Known)
 
 
@@ -397,26 +414,31 @@ def _with_new_pods(
 def _with_new_pod(
     context: EngineContext, cluster: ClusterRef, member: MemberEvidence, pod: Reading[PodFacts]
 ) -> MemberEvidence:
+    """Mark the member's server as ended and read its logs, if the newly read `pod` shows that it has
+    ended.
+    """
     if isinstance(pod, Unread) or (isinstance(pod, Known) and pod.value.alive):
         return member
     ended = replace(member, pod=pod, server=Unread(f"{member.name}: its server does not run"))
     return with_logs(context, cluster, ended)
 
 
-def _settled(evidence: Evidence) -> bool:
-    found = components(evidence)
-    crossed = any(
-        one is not other and one.view is not None and other.view is not None and one.view.meets(other.view)
-        for one in found
-        for other in found
-    )
-    counted = frozenset[str]().union(*(one.names for one in found))
-    lost = [
-        member.name
-        for member in evidence.members
-        if (server := server_of(member)) is not None and not server.primary and member.name in counted
-    ]
-    return not crossed and not lost and all(len(one.members) <= one.size for one in found)
+def _answers_agree(evidence: Evidence) -> bool:
+    """Return whether the servers' answers agree, so that no membership change happened between them.
+
+    They disagree if the views of two Primary components overlap, if a component lists a server that says it
+    is not Primary, or if more servers claim to be in a component than its size allows.
+    """
+    primary_components = components(evidence)
+    views = [component.view for component in primary_components if component.view is not None]
+    if any(view.meets(other) for view, other in itertools.permutations(views, 2)):
+        return False
+    for member in evidence.members:
+        server = server_of(member)
+        is_listed = any(member.name in component.names for component in primary_components)
+        if is_listed and server is not None and not server.primary:
+            return False
+    return all(len(component.members) <= component.size for component in primary_components)
 
 
 def _query_members(
@@ -424,16 +446,18 @@ def _query_members(
 ) -> tuple[MemberEvidence, ...]:
     """Query all servers in parallel, so that the answers belong together and a slow one delays nobody."""
     alive = [member.name for member in members if member.alive]
-    found = ask(context, cluster, alive, secret)
+    answers = ask(context, cluster, alive, secret)
     return tuple(
-        _with_answers(member, found[member.name]) if member.name in found else member for member in members
+        _with_answers(member, answers[member.name]) if member.name in answers else member
+        for member in members
     )
 
 
 def _with_answers(member: MemberEvidence, answers: Reading[Mapping[str, Answer]]) -> MemberEvidence:
+    """Add the status script's output to the member: server state, disk usage and a stale bootstrap file."""
     match answers:
         case Known(parts):
-            server = _server(member.name, answers)
+            server = _server_facts(member.name, answers)
             volume: Reading[Volume] = attempt(
                 f"df in {member.name}",
                 lambda: parse_volume(parts["disk"], parts.get("data"), parts.get("faults")),
@@ -457,7 +481,10 @@ def ask(
     secret: Reading[str],
     argv: Sequence[str] = (),
 ) -> dict[str, Reading[Mapping[str, Answer]]]:
-    """Run a script in these members at once, with root's password; by default that for Galera's status."""
+    """Run a script in these members in parallel, with root's password, and return its output by member.
+
+    Without `argv`, the script reads Galera's status.
+    """
     if not isinstance(secret, Known):
         unread = Forbidden if isinstance(secret, Forbidden) else Unread
         return {
@@ -467,10 +494,14 @@ def ask(
     argv = argv or status_argv(DATA, CONFIG, measure=context.depth >= Depth.DEEP)
     asked = [Question(pod_of(cluster, name), argv, feed) for name in names]
     answers = zip(names, capture_each(short(context), asked), strict=True)
-    return {name: attempt(f"the server of {name}", partial(_parts, name, answer)) for name, answer in answers}
+    return {
+        name: attempt(f"the server of {name}", partial(_split_output, name, answer))
+        for name, answer in answers
+    }
 
 
-def _parts(member: str, answer: Captured | HastewardError) -> Mapping[str, Answer]:
+def _split_output(member: str, answer: Captured | HastewardError) -> Mapping[str, Answer]:
+    """Split a script's output into its named parts. Raises if the exec or the script has failed."""
     if isinstance(answer, HastewardError):
         raise answer
     if answer.exit_status != 0:
@@ -483,11 +514,11 @@ def read_servers(
     context: EngineContext, cluster: ClusterRef, members: Sequence[str], root_password: str
 ) -> dict[str, Reading[ServerFacts]]:
     """Query some servers now, in parallel."""
-    found = ask(context, cluster, members, Known(root_password, "the Secret"))
-    return {name: _server(name, answers) for name, answers in found.items()}
+    answers_by_member = ask(context, cluster, members, Known(root_password, "the Secret"))
+    return {name: _server_facts(name, answers) for name, answers in answers_by_member.items()}
 
 
-def _server(name: str, answers: Reading[Mapping[str, Answer]]) -> Reading[ServerFacts]:
+def _server_facts(name: str, answers: Reading[Mapping[str, Answer]]) -> Reading[ServerFacts]:
     if not isinstance(answers, Known):
         return answers
     return attempt(f"the server of {name}", lambda: parse_server(answers.value["status"]))

@@ -23,14 +23,14 @@ _LOG_LINES = 400
 
 
 def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
-    """Add why its server has ended."""
+    """Add why the member's server has ended, from its container's logs or from a failing recovery Job."""
     name, pod = member.name, member.pod
     down = isinstance(pod, Known) and not pod.value.alive
     restarted = isinstance(pod, Known) and pod.value.restarts > 0 and not pod.value.ready
-    previous = _log(context, cluster, name, previous=True) if down or restarted else ""
-    last = (_log(context, cluster, name, previous=False) if down else "") or previous
+    previous = _log_tail(context, cluster, name, previous=True) if down or restarted else ""
+    last = (_log_tail(context, cluster, name, previous=False) if down else "") or previous
     if member.job is not None and member.job.fails:
-        last = _log(context, cluster, member.job.name, previous=member.job.pod.running) or last
+        last = _log_tail(context, cluster, member.job.name, previous=member.job.pod.running) or last
     return replace(
         member,
         stale_bootstrap=down and refused_to_bootstrap(last),
@@ -45,25 +45,31 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
 
 def with_space(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
     """Where space is short, add whether a write has failed, and whether the claim can grow."""
-    members = (replace(one, too_small=is_too_small(one, evidence)) for one in evidence.members)
-    return replace(evidence, members=tuple(_with_space(context, cluster, one) for one in members))
+    members = (replace(member, too_small=is_too_small(member, evidence)) for member in evidence.members)
+    return replace(evidence, members=tuple(_with_space(context, cluster, member) for member in members))
 
 
 def _with_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
+    """If the member is low on space, add whether its log reports a full disk and whether its PVC can grow."""
     if not is_short(member):
         return member
     if member.alive:
-        log = _log(context, cluster, member.name, previous=False)
+        log = _log_tail(context, cluster, member.name, previous=False)
         if disk_full(log):
             member = replace(member, disk_full=True, cause=decisive_line(log))
     if isinstance(member.claim, Known) and member.claim.value.storage_class:
-        claim = replace(member.claim.value, grows=_grows(context, member.claim.value.storage_class))
+        claim = replace(
+            member.claim.value, grows=_allows_expansion(context, member.claim.value.storage_class)
+        )
         member = replace(member, claim=Known(claim, member.claim.source))
     return member
 
 
-def _grows(context: EngineContext, storage_class: str) -> bool | None:
-    """None without the right to read the class, which the roles of a namespace cannot grant."""
+def _allows_expansion(context: EngineContext, storage_class: str) -> bool | None:
+    """Return whether the StorageClass allows volume expansion, or None if it cannot be read.
+
+    A namespaced Role cannot grant the privilege to read a StorageClass.
+    """
     try:
         if not context.kubernetes.may("get", STORAGE_CLASSES, "", name=storage_class):
             return None
@@ -72,7 +78,7 @@ def _grows(context: EngineContext, storage_class: str) -> bool | None:
         return None
 
 
-def _log(context: EngineContext, cluster: ClusterRef, name: str, *, previous: bool) -> str:
+def _log_tail(context: EngineContext, cluster: ClusterRef, name: str, *, previous: bool) -> str:
     """The end of a container's log; "" if it cannot be read."""
     try:
         return context.kubernetes.log(pod_of(cluster, name), previous=previous, lines=_LOG_LINES)

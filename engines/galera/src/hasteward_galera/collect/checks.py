@@ -25,26 +25,29 @@ _PROGRAMS = ("mariadb|mysql", "mariadb-dump|mysqldump")
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-    """From the evidence of triage, root's Secret, and the programs in one container."""
+    """Check root's password, the client programs and what a restore needs, for `doctor`.
+
+    For a Galera cluster, the operator and the retention of PVCs are checked too.
+    """
     facts = read_cluster(context, cluster)
     secret = password(context, cluster, facts)
-    login = _login(cluster, facts, secret)
+    login = _check_password_readable(cluster, facts, secret)
     if not facts.galera:
         primary = named_primary(cluster, facts)
         programs = check_programs(context, pod_of(cluster, primary), *_PROGRAMS)
-        return login, programs, *_restore(context, cluster, [primary], secret)
+        return login, programs, *_check_restore_login(context, cluster, [primary], secret)
     evidence = collect(context, cluster)
     running = [member.name for member in evidence.members if member.alive]
     return (
         operator(cluster, evidence),
         volumes(cluster, evidence),
         login,
-        _programs(context, cluster, evidence),
-        *_restore(context, cluster, running, secret),
+        _check_client_programs(context, cluster, evidence),
+        *_check_restore_login(context, cluster, running, secret),
     )
 
 
-def _restore(
+def _check_restore_login(
     context: EngineContext, cluster: ClusterRef, members: list[str], secret: Reading[str]
 ) -> list[Check]:
     """Log in as a restore does, on the first of `members` that lets root in."""
@@ -64,16 +67,18 @@ def _restore(
     return [Check("restore", error.message, Verdict.SKIPPED) for error in failures[:1]]
 
 
-def _login(cluster: ClusterRef, facts: ClusterFacts, found: Reading[str]) -> Check:
-    if isinstance(found, Known):
-        return Check("login", f"root's password is readable ({found.source})")
-    secret = facts.secret[0]
-    remedy = f"kubectl auth can-i get secret/{secret} -n {cluster.namespace}"
-    return Check("login", f"root's password cannot be read: {why_not(found)}", Verdict.PROBLEM, remedy)
+def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_password: Reading[str]) -> Check:
+    if isinstance(root_password, Known):
+        return Check("login", f"root's password is readable ({root_password.source})")
+    secret_name = facts.secret[0]
+    remedy = f"kubectl auth can-i get secret/{secret_name} -n {cluster.namespace}"
+    return Check(
+        "login", f"root's password cannot be read: {why_not(root_password)}", Verdict.PROBLEM, remedy
+    )
 
 
-def _programs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Check:
-    running = [one.name for one in evidence.members if one.alive]
+def _check_client_programs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Check:
+    running = [member.name for member in evidence.members if member.alive]
     if not running:
         return Check("programs", "no server runs, so no container was checked", Verdict.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), *_PROGRAMS)

@@ -13,11 +13,12 @@ SINGLE_SERVER = "it has neither Galera nor replication, so it is backed up and r
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-    """The clusters in `namespace`, or all for ""."""
-    return list_clusters(context, MARIADBS, namespace, _found)
+    """List the MariaDB objects in `namespace`, or in all namespaces if it is ""."""
+    return list_clusters(context, MARIADBS, namespace, _to_found_cluster)
 
 
-def _found(body: Json) -> FoundCluster:
+def _to_found_cluster(body: Json) -> FoundCluster:
+    """Convert a MariaDB object to a list entry, noting whether it can be triaged and has failover off."""
     several = is_galera(body) or is_replicated(body)
     is_suspended = bool(mapping(body.get("spec")).get("suspend"))
     return replace(

@@ -82,26 +82,26 @@ def _without_reading(
     jobs_run = any(other.job and not other.job.pod.restarts for other in evidence.members)
     restless = servers_keep_starting(evidence) or (jobs_run and not components(evidence))
     if restless and server_of(member) is None and not isinstance(member.pod, Unread):
-        return _unreadable(member, BY_STOP)
+        return _with_unread_files(member, BY_STOP)
     match member.pod, member.claim:
         case Known(pod), _ if pod.alive and not hangs(member):
             return member
         case Unread(why), _:
-            return _unreadable(member, why)
+            return _with_unread_files(member, why)
         case _, Absent():
             return member
         case _, Unread(why):
-            return _unreadable(member, why)
+            return _with_unread_files(member, why)
         case pod, Known(claim):
-            obstacle = _obstacle(context, evidence.cluster, pod, claim)
-    return _unreadable(member, obstacle) if obstacle else None
+            obstacle = _why_unreadable(context, evidence.cluster, pod, claim)
+    return _with_unread_files(member, obstacle) if obstacle else None
 
 
-def _unreadable(member: MemberEvidence, why: str) -> MemberEvidence:
+def _with_unread_files(member: MemberEvidence, why: str) -> MemberEvidence:
     return replace(member, files=Unread(f"the files of {member.name}: {why}"))
 
 
-def _obstacle(
+def _why_unreadable(
     context: EngineContext,
     facts: ClusterFacts,
     pod: Reading[PodFacts],
@@ -124,8 +124,12 @@ def _obstacle(
 def _read_members(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, members: list[MemberEvidence]
 ) -> list[MemberEvidence]:
-    """Read the files of these members side by side, or one after the other where there is no room."""
-    users = {member.name: _users(context, cluster, member) for member in members}
+    """Read the members' files in parallel helper pods; members whose pod finds no room are read afterwards.
+
+    A reading is discarded if the users of the volume changed meanwhile, because a server may have written to
+    it.
+    """
+    users = {member.name: _volume_users(context, cluster, member) for member in members}
     helpers = [reader(cluster, facts, member, context.run.id) for member in members]
     results, mounted, postponed = [], [], []
     with helper_pods(context, cluster.namespace, helpers) as pods:
@@ -135,10 +139,10 @@ def _read_members(
             elif pod is None:
                 postponed.append(member)
             else:
-                results.append(_failed(member, pod))
+                results.append(_with_read_error(member, pod))
         read = _read(context, facts, mounted)
     for member in read:
-        if _users(context, cluster, member) == users[member.name]:
+        if _volume_users(context, cluster, member) == users[member.name]:
             results.append(member)
         else:
             unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
@@ -148,26 +152,30 @@ def _read_members(
     return results
 
 
-def _failed(member: MemberEvidence, error: Exception) -> MemberEvidence:
+def _with_read_error(member: MemberEvidence, error: Exception) -> MemberEvidence:
     unread = Unread(f"the files of {member.name}: {error}")
     return replace(member, files=unread, recovered=unread, volume=unread)
 
 
-def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> object:
-    """What must not change meanwhile: other users of the volume, and restarts of the member's container."""
+def _volume_users(context: EngineContext, cluster: ClusterRef, owner: MemberEvidence) -> object:
+    """Return a snapshot of the pods that use a member's volume, to compare before and after a read.
+
+    It includes restart counts. Gated pods, hasteward's own pods and the member's failing recovery Job are
+    left out.
+    """
     try:
         pods = context.kubernetes.list(PODS, cluster.namespace)
     except HastewardError:
         return object()  # unequal to everything, so the result counts as unproven
-    member, failing = of.name, of.job.name if of.job is not None else ""
-    seen: list[object] = []
+    member, job_pod = owner.name, owner.job.name if owner.job is not None else ""
+    users: list[object] = []
     for body in pods:
         labels = mapping(body["metadata"].get("labels"))
         if claim_of(member) not in mounts(body) and body["metadata"]["name"] != member:
             continue
         if is_gated(mapping(body.get("spec"))):
             continue
-        if labels.get("app.kubernetes.io/managed-by") == "hasteward" or body["metadata"]["name"] == failing:
+        if labels.get("app.kubernetes.io/managed-by") == "hasteward" or body["metadata"]["name"] == job_pod:
             continue
         rows = mapping(body.get("status")).get("containerStatuses") or ()
         states = [
@@ -175,8 +183,8 @@ def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> o
             for row in rows
             if row.get("name") == CONTAINER or body["metadata"]["name"] != member
         ]
-        seen.append((body["metadata"]["name"], body["metadata"].get("uid"), states))
-    return seen
+        users.append((body["metadata"]["name"], body["metadata"].get("uid"), states))
+    return users
 
 
 def _read(
@@ -188,9 +196,9 @@ def _read(
     outputs = capture_each(context, [Question(pod, files_argv(MOUNT, data)) for _, pod in mounted])
     for (member, pod), output in zip(mounted, outputs, strict=True):
         try:
-            answers = _answers(pod, output)
+            answers = _split_output(pod, output)
         except (HastewardError, ValueError) as error:
-            results.append(_failed(member, error))
+            results.append(_with_read_error(member, error))
             continue
         if answers["presence"].text.strip() == "there":
             with_data.append((_with_files(member, answers), pod))
@@ -201,6 +209,7 @@ def _read(
 
 
 def _with_files(member: MemberEvidence, answers: Mapping[str, Answer]) -> MemberEvidence:
+    """Add the parsed files and disk usage to the member. The files of an empty volume are Absent."""
     source = f"the files of {member.name}"
     volume = attempt(f"df of {member.name}", lambda: parse_volume(answers["disk"], answers.get("data")))
     match answers["presence"].text.strip():
@@ -222,19 +231,24 @@ def recover(context: EngineContext, pod: PodRef, member: str, data: str, library
 def _recover_each(
     context: EngineContext, pods: Mapping[str, PodRef], data: str, library: str
 ) -> dict[str, Reading[Recovered]]:
+    """Run wsrep-recover on a copy of the files in each helper pod, and return the positions by member."""
     argv = recover_argv(data, SCRATCH, RECOVERY_KIB, library)
     outputs = capture_each(context, [Question(pod, argv) for pod in pods.values()])
-    return {name: _recovered(name, pods[name], output) for name, output in zip(pods, outputs, strict=True)}
+    return {
+        name: _parse_recovery_output(name, pods[name], output)
+        for name, output in zip(pods, outputs, strict=True)
+    }
 
 
-def _recovered(member: str, pod: PodRef, output: Captured | HastewardError) -> Reading[Recovered]:
-    parsed = attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_answers(pod, output)))
+def _parse_recovery_output(member: str, pod: PodRef, output: Captured | HastewardError) -> Reading[Recovered]:
+    parsed = attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_split_output(pod, output)))
     if not isinstance(parsed, Known):
         return parsed
     return parsed.value if isinstance(parsed.value, Absent) else Known(parsed.value, parsed.source)
 
 
-def _answers(pod: PodRef, output: Captured | HastewardError) -> Mapping[str, Answer]:
+def _split_output(pod: PodRef, output: Captured | HastewardError) -> Mapping[str, Answer]:
+    """Split a script's output into its named parts. Raises if the exec or the script has failed."""
     if isinstance(output, HastewardError):
         raise output
     if output.exit_status != 0:

@@ -23,26 +23,36 @@ _STATUS = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'"
 
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
-    """Query the primary, or another member if that fails. Raises InvalidInput if there is no cluster."""
+    """Return the MariaDB's UID together with the identity that the primary, or else another member, reports.
+
+    Raises InvalidInput if the cluster does not exist.
+    """
     facts = read_cluster(context, cluster)
     uid = context.kubernetes.get(MARIADBS, cluster.namespace, cluster.name)["metadata"].get("uid")
-    own = {OBJECT: str(uid)} if uid else {}
+    object_identifiers = {OBJECT: str(uid)} if uid else {}
     members = [f"{cluster.name}-{number}" for number in range(facts.replicas)]
     reasons = []
     for member in dict.fromkeys((facts.primary or members[0], *members)):
         try:
             return _identity_from(
-                short(context), cluster, member, require_password(context, cluster, facts), own
+                short(context), cluster, member, require_password(context, cluster, facts), object_identifiers
             )
         except HastewardError as error:
             reasons.append(f"{member}: {error.message}")
-    return Identity(own, Unread("; ".join(reasons)))
+    return Identity(object_identifiers, Unread("; ".join(reasons)))
 
 
 def _identity_from(
-    context: EngineContext, cluster: ClusterRef, member: str, root_password: str, own: dict[str, str]
+    context: EngineContext,
+    cluster: ClusterRef,
+    member: str,
+    root_password: str,
+    object_identifiers: dict[str, str],
 ) -> Identity:
+    """Ask one member for Galera's cluster UUID and whether it holds data, and return the identity."""
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=root_password)
     history = server.plain(context, _STATUS).strip().partition("\t")[2]
-    found = own | ({HISTORY: history} if history and history != ZERO else {})
-    return Identity(found, attempt(f"the tables of {member}", lambda: holds_data(context, server)))
+    identifiers = dict(object_identifiers)
+    if history and history != ZERO:
+        identifiers[HISTORY] = history
+    return Identity(identifiers, attempt(f"the tables of {member}", lambda: holds_data(context, server)))

@@ -20,14 +20,14 @@ from hasteward_galera.evidence import ClusterFacts
 
 
 def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> Reading[str]:
-    """The password; "" if root has none. Never part of a message."""
+    """Read root's password from its Secret; "" if root has none. No message ever contains the password."""
     name, key = facts.secret
     if not name:
         return Known("", "spec.rootEmptyPassword")
-    found = attempt(f"secret {name}", lambda: context.kubernetes.get(SECRETS, cluster.namespace, name))
-    if not isinstance(found, Known):
-        return found
-    data = found.value.get("data") or {}
+    secret = attempt(f"secret {name}", lambda: context.kubernetes.get(SECRETS, cluster.namespace, name))
+    if not isinstance(secret, Known):
+        return secret
+    data = secret.value.get("data") or {}
     if key not in data:
         return Unread(f"secret {name} has no key {key}")
     try:
@@ -39,8 +39,8 @@ def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -
 def require_password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> str:
     """The password. Raises DependencyError if it cannot be read."""
     match password(context, cluster, facts):
-        case Known(found):
-            return found
+        case Known(root_password):
+            return root_password
         case Absent(why) | Unread(why):
             raise DependencyError(
                 f"root's password could not be read: {why}",

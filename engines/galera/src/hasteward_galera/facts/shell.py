@@ -26,14 +26,14 @@ SET STATEMENT lock_wait_timeout = 1 FOR SELECT 'hasteward_events', COUNT(*) FROM
 """
 
 #: MariaDB has renamed its client programs, so both names are tried
-_CLIENT: Final = """c=
+_FIND_CLIENT: Final = """c=
 for n in mariadb mysql; do command -v "$n" >/dev/null 2>&1 && { c=$n; break; }; done
 """
 
 #: $1 data directory, $2 configuration directory, $3 SQL statements, $4 not empty to run du even if the
 #: server answers, $5 another option of the client; stdin: an option file, or nothing
 STATUS: Final = (
-    _CLIENT
+    _FIND_CLIENT
     + r"""
 if [ -z "$c" ]; then echo "@@ status 127"; echo "there is no client program"; else
   o=$("$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 \
@@ -52,14 +52,14 @@ exit 0
 )
 #: $1 SQL statements; stdin: an option file, or nothing
 EXECUTE: Final = (
-    _CLIENT
+    _FIND_CLIENT
     + '"$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 -e "$1"'
 )
 
 #: Prints the first events with a GTID in the binary logs; stdin: an option file, or nothing.
 #: The other events hold statements and rows, so they never leave the container.
 BINLOG_START: Final = (
-    _CLIENT
+    _FIND_CLIENT
     + r"""
 login=$(cat)
 query() {
@@ -77,7 +77,7 @@ exit 0
 """
 )
 
-_FILE: Final = """show() {
+_SHOW_FILE: Final = """show() {
   if [ -f "$2" ]; then o=$(cat "$2" 2>&1); r=$?; else o=; r=3; fi
   echo "@@ $1 $r"; printf '%s\\n' "$o"
 }
@@ -85,7 +85,7 @@ _FILE: Final = """show() {
 
 #: $1 mount point, $2 data directory; a failed mount is not reported as an empty directory
 FILES: Final = (
-    _FILE
+    _SHOW_FILE
     + r"""
 p=unknown
 if [ -f "$2/ibdata1" ] || [ -f "$2/grastate.dat" ]; then p=there
@@ -163,30 +163,36 @@ exit 0
 
 
 def status_argv(data: str, config: str, *, measure: bool = False) -> list[str]:
-    """Query a running server; the password comes through standard input."""
+    """Return the command that reads a server's Galera status; it takes the password on standard input.
+
+    With `measure`, the size of the data directory is measured even if the server answers.
+    """
     return script(STATUS, data, config, STATUS_SQL, "du" if measure else "")
 
 
 def query_argv(data: str, config: str, query: str) -> list[str]:
-    """Like `status_argv`, for another query, whose answer has the names of its columns."""
+    """Return a command like `status_argv` that runs `query` instead and also prints the column names."""
     return script(STATUS, data, config, query, "", "--column-names")
 
 
 def binlog_start_argv() -> list[str]:
-    """Read where a server's binary logs begin; the password comes through standard input."""
+    """Return the command that reads where the binary logs begin; it takes the password on standard input."""
     return script(BINLOG_START)
 
 
 def sql_argv(statements: str) -> list[str]:
-    """Run statements on a running server; the password comes through standard input."""
+    """Return the command that runs SQL statements on a server; it takes the password on standard input."""
     return script(EXECUTE, statements)
 
 
 def files_argv(mount: str, data: str) -> list[str]:
-    """Read the files of a stopped server."""
+    """Return the command that reads a stopped server's state files, schema names and disk usage."""
     return script(FILES, mount, data)
 
 
 def recover_argv(data: str, scratch: str, most_kib: int, library: str) -> list[str]:
-    """Recover the position from a copy of a stopped server's files."""
+    """Return the command that recovers a stopped server's position from a copy of its files.
+
+    The copy is made in `scratch`, unless it would exceed `most_kib`. `library` is the Galera provider's path.
+    """
     return script(RECOVER, data, scratch, str(most_kib), library)

@@ -13,8 +13,8 @@ from hasteward_galera.facts.volumes import BOOTSTRAP_FILE, script
 from hasteward_galera.resources import ZERO
 
 #: what makes a server bootstrap a cluster
-_BOOTSTRAP: Final = '[galera]\nwsrep_new_cluster="ON"'
-_FORGET: Final = (
+_BOOTSTRAP_CONFIG: Final = '[galera]\nwsrep_new_cluster="ON"'
+_REMOVE_RUN_FILES: Final = (
     f'rm -f "$2/{BOOTSTRAP_FILE}" "$2/{BOOTSTRAP_FILE}$3"* "$1/gvwstate.dat$3"* "$1/grastate.dat$3"*'
 )
 
@@ -43,7 +43,7 @@ RESTORE: Final = rf"""
 set -eu
 ours=$1/grastate.dat$3-ours
 if [ -e "$ours" ] && [ "$(cat "$ours")" != "$(cat "$1/grastate.dat")" ]; then
-  {_FORGET}
+  {_REMOVE_RUN_FILES}
 fi
 rm -f "$ours"
 back() {{
@@ -56,32 +56,39 @@ sync
 #: $1, $2 and $3 as above. Removes 1-bootstrap.cnf and the old files, so nothing can be restored afterwards.
 SETTLE: Final = rf"""
 set -eu
-{_FORGET}
+{_REMOVE_RUN_FILES}
 """
 
 
 def kept_as(run: str) -> str:
-    """The suffix of the names of the old files."""
+    """Return the suffix under which the run with this id keeps the files that it replaces."""
     return f".hasteward-{run}"
 
 
 def prepare_argv(data: str, config: str, run: str, at: Position | None, *, first: bool) -> list[str]:
-    """Let a member start the cluster, or only join it. Without a position, it receives all data."""
-    return script(PREPARE, data, config, kept_as(run), grastate(at, safe=first), _BOOTSTRAP if first else "")
+    """Return the command that prepares a member to bootstrap the cluster (`first`) or to join it.
+
+    `at` is the position to write to ``grastate.dat``. With None, the member gets a full state transfer.
+    """
+    bootstrap_config = _BOOTSTRAP_CONFIG if first else ""
+    return script(PREPARE, data, config, kept_as(run), grastate(at, safe=first), bootstrap_config)
 
 
 def grastate(at: Position | None, *, safe: bool) -> str:
-    """The content of ``grastate.dat``."""
+    """Return the content of ``grastate.dat`` for the position `at`; None stands for an unknown position."""
     uuid, seqno = (at.uuid, at.seqno) if at is not None else (ZERO, -1)
     rows = ["# GALERA saved state", "version: 2.1", f"uuid:    {uuid}", f"seqno:   {seqno}"]
     return "\n".join([*rows, f"safe_to_bootstrap: {int(safe)}"])
 
 
 def restore_argv(data: str, config: str, run: str) -> list[str]:
-    """Restore the files as they were."""
+    """Return the command that undoes `prepare_argv`.
+
+    If a server has run since, the old files no longer describe its data and are deleted instead.
+    """
     return script(RESTORE, data, config, kept_as(run))
 
 
 def settle_argv(data: str, config: str, run: str) -> list[str]:
-    """Remove the file that starts a cluster, and the old files."""
+    """Return the command that removes ``1-bootstrap.cnf`` and the old files that were kept for an undo."""
     return script(SETTLE, data, config, kept_as(run))

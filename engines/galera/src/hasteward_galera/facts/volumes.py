@@ -67,17 +67,18 @@ TAR: Final = r"""exec tar -c -f - -C "$1" --exclude=./galera.cache --exclude=./l
 
 
 def old_data_folder(method: str, run: str) -> str:
-    """Where a member's old data survives a state transfer by this method, within the data directory.
+    """Return the folder in the data directory where old data survives a state transfer by `method`.
 
-    rsync's script spares ``.Trashes``, that of mariabackup everything that ends with ``.sst``.
+    The rsync script spares ``.Trashes``. The mariabackup script spares every name that ends with ``.sst``.
     """
     return f".Trashes/hasteward-{run}" if method.startswith("rsync") else f".hasteward-{run}.sst"
 
 
 def donor_config(donor: str, folder: str) -> str:
-    """The content of the donor's file. The comma allows another donor if this one is gone.
+    """Return the option file that makes a member request its state transfer from `donor`.
 
-    The server would otherwise show the folder of the old data as a schema.
+    The trailing comma allows another donor if that member is gone. `folder` holds the old data ("" if none is
+    kept); the server must ignore it, or it would show up as a schema.
     """
     lines = ["# by hasteward, until this member is Synced", "[mariadb]", f"wsrep_sst_donor={donor},"]
     if folder:
@@ -86,5 +87,5 @@ def donor_config(donor: str, folder: str) -> str:
 
 
 def script(text: str, *arguments: str) -> list[str]:
-    """The command that runs a script with a fixed locale."""
+    """Return the command that runs the shell script `text` with `arguments` in the C locale."""
     return ["env", "LC_ALL=C", "sh", "-c", text, "sh", *arguments]
