@@ -64,12 +64,12 @@ class FullTruth(Truth):
             TAR: self._save,
             MARK_SAVED: self._mark,
             FREE_BLOCKS: self._free_blocks,
-            capacity._ALL: self._all_volumes,
+            capacity._MEASURE_SCRIPT: self._all_volumes,
         }
         script = argv[argv.index("-c") + 1] if "-c" in argv else ""
         if script == "CHECKPOINT":
             return self._checkpoint()
-        if script not in scripts or (script == capacity._ALL and pod.name != "pg-1"):
+        if script not in scripts or (script == capacity._MEASURE_SCRIPT and pod.name != "pg-1"):
             return super().run(api, pod, argv)
         if script in {MOVE_OUT, MOVE_BACK, RECOVER}:
             assert not self.serves(api, "pg-1"), "a server is running on these files"

@@ -72,63 +72,72 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     again if the primary changed meanwhile. Raises InvalidInput if the cluster does not exist.
     """
     for _ in range(_ATTEMPTS):
-        seen = _settled(context, cluster)
-        with file_reader(short(context), cluster, seen.body, seen.pods) as reader:
-            evidence = deepen(reader, seen.evidence)
-        now = _cluster(context, cluster)[1]
-        if _primaries(now) in {None, _primaries(evidence.cluster)}:
+        snapshot = _read_until_settled(context, cluster)
+        with file_reader(short(context), cluster, snapshot.body, snapshot.pods) as reader:
+            evidence = deepen(reader, snapshot.evidence)
+        _body, current_facts = _try_read_cluster(context, cluster)
+        if _primaries(current_facts) in {None, _primaries(evidence.cluster)}:
             break
     return with_fixed_volumes(short(context), cluster, evidence)
 
 
 def _primaries(cluster: Reading[ClusterFacts]) -> tuple[str, str] | None:
-    return (
-        (cluster.value.current_primary, cluster.value.target_primary) if isinstance(cluster, Known) else None
-    )
+    """Return the current and the target primary, or None if the Cluster could not be read."""
+    if not isinstance(cluster, Known):
+        return None
+    return cluster.value.current_primary, cluster.value.target_primary
 
 
-def _settled(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
-    """The first snapshot without members in transition, or the last attempt."""
-    seen = _read(context, cluster)
-    explained: dict[str, bool] = {}
+def _read_until_settled(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
+    """Read the cluster until no member is in transition or the pauses run out; return the last snapshot.
+
+    There is no wait for a member whose log shows a known problem, because that explains its state.
+    """
+    snapshot = _read_snapshot(context, cluster)
+    has_known_trouble: dict[str, bool] = {}
     for pause in _PAUSES:
-        between = in_transition(seen.evidence)
-        for member in between:
-            if member.name not in explained:
-                running = isinstance(member.server, Known)
-                lines = log_lines(short(context), cluster, member.name) if running else ()
-                explained[member.name] = bool(troubles(lines))
-        if all(explained[member.name] for member in between):
+        unsettled = in_transition(snapshot.evidence)
+        for member in unsettled:
+            if member.name not in has_known_trouble:
+                is_running = isinstance(member.server, Known)
+                lines = log_lines(short(context), cluster, member.name) if is_running else ()
+                has_known_trouble[member.name] = bool(troubles(lines))
+        if all(has_known_trouble[member.name] for member in unsettled):
             break
         context.clock.sleep(pause)
-        now = _read(context, cluster)
+        latest = _read_snapshot(context, cluster)
         members = tuple(
-            replace(member, advancing=advanced(seen.evidence.member(member.name), member))
-            for member in now.evidence.members
+            replace(member, advancing=advanced(snapshot.evidence.member(member.name), member))
+            for member in latest.evidence.members
         )
-        seen = replace(now, evidence=replace(now.evidence, members=members))
-    return seen
+        snapshot = replace(latest, evidence=replace(latest.evidence, members=members))
+    return snapshot
 
 
-def _read(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
-    """The primary is queried last, so that a standby's position is only ahead of it if that is true."""
-    body, facts = _cluster(context, cluster)
+def _read_snapshot(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
+    """Read the Cluster, its pods, its PVCs and its running servers once.
+
+    A member is any instance that the Cluster's status lists, or that has a pod or a PVC.
+    """
+    body, facts = _try_read_cluster(context, cluster)
     pods = attempt("the list of pods", lambda: member_pods(context, cluster))
     volumes = attempt("the list of volume claims", lambda: parse_volumes(data_claims(context, cluster)))
-    named = facts.value.instance_names if isinstance(facts, Known) else ()
-    found = dict.fromkeys(named)
+    declared_names = facts.value.instance_names if isinstance(facts, Known) else ()
+    member_names = dict.fromkeys(declared_names)
     if isinstance(pods, Known):
-        found |= dict.fromkeys(sorted(pods.value))
+        member_names |= dict.fromkeys(sorted(pods.value))
     detached: tuple[str, ...] = ()
     if isinstance(volumes, Known):
         detached = volumes.value.detached
-        found |= dict.fromkeys(sorted(volumes.value.owners))
+        member_names |= dict.fromkeys(sorted(volumes.value.owners))
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
-    seen = {name: _pod(name, pods, context.clock.now()) for name in found}
-    servers = _servers(context, cluster, seen, primary)
+    pod_facts = {name: _pod_facts(name, pods, context.clock.now()) for name in member_names}
+    servers = _query_servers(context, cluster, pod_facts, primary)
     members = []
-    for name in found:
-        member = MemberEvidence(name, name in named, seen[name], servers[name], _claim(name, volumes))
+    for name in member_names:
+        member = MemberEvidence(
+            name, name in declared_names, pod_facts[name], servers[name], _pvc_state(name, volumes)
+        )
         if isinstance(pods, Known) and isinstance(volumes, Known) and name in volumes.value.seeding:
             member = with_seeding(context, cluster, member, pods.value)
         members.append(member)
@@ -138,9 +147,9 @@ def _read(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
 
 def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Place) -> Evidence:
     """Read the files of a member whose pod is gone, and compare them with the current primary."""
-    body, facts = _cluster(context, cluster)
+    body, facts = _try_read_cluster(context, cluster)
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
-    gone = MemberEvidence(
+    stopped_member = MemberEvidence(
         member,
         named=True,
         pod=Absent("its pod is gone"),
@@ -149,8 +158,8 @@ def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Plac
         files=read_files(context, place),
     )
     server = attempt(f"psql on {primary}", lambda: read_server(short(context), pod_of(cluster, primary)))
-    named = MemberEvidence(primary, named=True, pod=Unread("not read"), server=server)
-    evidence = Evidence(facts, Known(2, "the plan"), (named, gone))
+    primary_member = MemberEvidence(primary, named=True, pod=Unread("not read"), server=server)
+    evidence = Evidence(facts, Known(2, "the plan"), (primary_member, stopped_member))
     with file_reader(context, cluster, body, {}) as reader:
         reader.places |= {member: place, primary: Place(pod_of(cluster, primary), "")}
         return compare_with(reader, evidence, reference_of(evidence))
@@ -158,7 +167,7 @@ def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Plac
 
 def reread_all(context: EngineContext, cluster: ClusterRef, places: Mapping[str, Place]) -> Evidence:
     """Read the files of all members, whose servers are stopped, and compare them."""
-    body, facts = _cluster(context, cluster)
+    body, facts = _try_read_cluster(context, cluster)
     members = tuple(
         MemberEvidence(
             name,
@@ -178,24 +187,29 @@ def reread_all(context: EngineContext, cluster: ClusterRef, places: Mapping[str,
 
 
 def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
-    """The Cluster object. Raises InvalidInput with the existing names if there is none."""
+    """Read and parse the Cluster object. Raises InvalidInput if it does not exist."""
     return parse_cluster(cluster_body(context, cluster))
 
 
 def cluster_body(context: EngineContext, cluster: ClusterRef) -> Json:
-    """The Cluster object as stored. Raises as `read_cluster` does."""
+    """Return the Cluster object as JSON. Raises InvalidInput, with the existing names, if it is missing."""
     try:
         return context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
     except ApiNotFound as error:
         raise InvalidInput(
             f"there is no CloudNativePG cluster {cluster.namespace}/{cluster.name}",
-            hint=_existing(context, cluster),
+            hint=_existing_clusters_hint(context, cluster),
             code="cluster.not_found",
         ) from error
 
 
-def _cluster(context: EngineContext, cluster: ClusterRef) -> tuple[Json, Known[ClusterFacts] | Unread]:
-    """As `attempt`, but a cluster that does not exist raises InvalidInput instead of becoming Unread."""
+def _try_read_cluster(
+    context: EngineContext, cluster: ClusterRef
+) -> tuple[Json, Known[ClusterFacts] | Unread]:
+    """Return the Cluster's JSON and its parsed facts, or `{}` and Unread if reading or parsing fails.
+
+    A cluster that does not exist raises InvalidInput instead.
+    """
     try:
         body = cluster_body(context, cluster)
         return body, Known(parse_cluster(body, context.clock.now()), "the Cluster object")
@@ -207,7 +221,8 @@ def _cluster(context: EngineContext, cluster: ClusterRef) -> tuple[Json, Known[C
         return {}, Unread(f"the Cluster object could not be parsed ({error})")
 
 
-def _existing(context: EngineContext, cluster: ClusterRef) -> str:
+def _existing_clusters_hint(context: EngineContext, cluster: ClusterRef) -> str:
+    """Return a hint that names the clusters in the namespace, or else the command that lists all."""
     try:
         names = [name_of(body) for body in context.kubernetes.list(CLUSTERS, cluster.namespace)]
     except HastewardError:
@@ -218,6 +233,7 @@ def _existing(context: EngineContext, cluster: ClusterRef) -> str:
 
 
 def _inventory(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Reading[int]:
+    """Return the number of pods if both pods and PVCs were listed, otherwise the failed reading."""
     if isinstance(pods, Unread):
         return pods
     if isinstance(volumes, Unread):
@@ -225,7 +241,8 @@ def _inventory(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Readi
     return Known(len(pods.value), pods.source)
 
 
-def _pod(name: str, pods: Known[dict[str, Json]] | Unread, now: datetime) -> Reading[PodFacts]:
+def _pod_facts(name: str, pods: Known[dict[str, Json]] | Unread, now: datetime) -> Reading[PodFacts]:
+    """Return the facts of a member's pod. It is Absent only if the pods were listed without it."""
     if isinstance(pods, Unread):
         return pods
     if name not in pods.value:
@@ -234,8 +251,8 @@ def _pod(name: str, pods: Known[dict[str, Json]] | Unread, now: datetime) -> Rea
     return attempt(pods.source, lambda: parse_pod(body, now))
 
 
-def _claim(name: str, volumes: Known[Volumes] | Unread) -> Reading[ClaimState]:
-    """A claim is only absent if the list was read and does not contain it."""
+def _pvc_state(name: str, volumes: Known[Volumes] | Unread) -> Reading[ClaimState]:
+    """Return the state of a member's PVC. It is Absent only if the PVCs were listed without it."""
     if isinstance(volumes, Unread):
         return volumes
     if name in volumes.value.claims:
@@ -243,24 +260,32 @@ def _claim(name: str, volumes: Known[Volumes] | Unread) -> Reading[ClaimState]:
     return Absent(f"{volumes.source} has no claim of {name}")
 
 
-def _servers(
+def _query_servers(
     context: EngineContext, cluster: ClusterRef, pods: Mapping[str, Reading[PodFacts]], primary: str
 ) -> dict[str, Reading[ServerFacts]]:
-    """Query every server whose container runs: the replicas in parallel, then the primary."""
-    near = short(context)
-    not_running = {name: why for name, pod in pods.items() if (why := _why_not_running(name, pod))}
-    asked = {name: server_query(near, pod_of(cluster, name)) for name in pods if name not in not_running}
-    run_each(near, *(one for name, one in asked.items() if name != primary))
-    run_each(near, asked.get(primary))
-    return {
-        name: Unread(not_running[name])
-        if name in not_running
-        else attempt(f"psql on {name}", asked[name].result)
-        for name in pods
-    }
+    """Query every server whose container runs: the replicas in parallel, then the primary.
+
+    The primary is queried last, so that a standby only appears to be ahead of it if it really is.
+    """
+    short_context = short(context)
+    why_not_running = {name: _why_not_running(name, pod) for name, pod in pods.items()}
+    running = [name for name in pods if not why_not_running[name]]
+    queries = {name: server_query(short_context, pod_of(cluster, name)) for name in running}
+    replica_queries = [query for name, query in queries.items() if name != primary]
+    run_each(short_context, *replica_queries)
+    run_each(short_context, queries.get(primary))
+
+    servers: dict[str, Reading[ServerFacts]] = {}
+    for name in pods:
+        if name in queries:
+            servers[name] = attempt(f"psql on {name}", queries[name].result)
+        else:
+            servers[name] = Unread(why_not_running[name])
+    return servers
 
 
 def _why_not_running(name: str, pod: Reading[PodFacts]) -> str:
+    """Return why the member's container is not running; "" if it runs or its pod could not be read."""
     match pod:
         case Absent(proof):
             return proof

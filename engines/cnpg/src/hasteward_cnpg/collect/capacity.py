@@ -24,7 +24,7 @@ from hasteward_cnpg.resources import DATA_DIRECTORY, STORAGE_CLASSES, TABLESPACE
 
 #: $1 data directory if PGDATA is not set, $2 the mount point of tablespaces. Writes nothing; file systems
 #: that do not count inodes report none.
-_ALL = r"""
+_MEASURE_SCRIPT = r"""
 d=${PGDATA:-$1}
 for t in "$2"/*/data; do [ ! -d "$t" ] || set -- "$@" "$t"; done
 shift 2
@@ -41,42 +41,49 @@ done
 
 
 def capacity_of_each(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, tuple[VolumeFacts, ...]]:
-    """The volumes of running members. Members that do not answer twice are left out."""
-    found = _ask(context, pods)
-    # a full volume must not be overlooked because one answer was lost
-    return found | _ask(context, [pod for pod in pods if pod.name not in found])
+    """Return the size and free space of the pods' volumes, by pod name. A pod that fails twice is omitted."""
+    volumes = _measure_volumes(context, pods)
+    # Retry, so that a full volume is not overlooked because one answer was lost.
+    unanswered = [pod for pod in pods if pod.name not in volumes]
+    return volumes | _measure_volumes(context, unanswered)
 
 
-def _ask(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, tuple[VolumeFacts, ...]]:
-    argv = ["env", "LC_ALL=C", "sh", "-c", _ALL, "sh", DATA_DIRECTORY, TABLESPACE_MOUNT]
+def _measure_volumes(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, tuple[VolumeFacts, ...]]:
+    """Run `df` in each pod and return the volumes by pod name, omitting pods without a valid answer."""
+    argv = ["env", "LC_ALL=C", "sh", "-c", _MEASURE_SCRIPT, "sh", DATA_DIRECTORY, TABLESPACE_MOUNT]
     answers = capture_each(context, [Question(pod, argv) for pod in pods])
-    found = {}
+    volumes = {}
     for pod, answer in zip(pods, answers, strict=True):
         if isinstance(answer, HastewardError) or answer.exit_status != 0:
             continue
         with contextlib.suppress(ValueError):
-            found[pod.name] = parse_volume_facts(answer.stdout.decode("utf-8", "replace"))
-    return found
+            volumes[pod.name] = parse_volume_facts(answer.stdout.decode("utf-8", "replace"))
+    return volumes
 
 
 def with_fixed_volumes(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Add which volumes cannot be enlarged, if a member is short of space."""
-    if not any(
-        one.full or one.failed_write or any(map(nearly_full, one.volumes)) for one in evidence.members
-    ):
+    """Add to the evidence which volumes cannot be enlarged, if any member may be short of space."""
+    if not any(_may_lack_space(member) for member in evidence.members):
         return evidence
-    claims = fixed_claims(context, cluster)
+    fixed_pvcs = fixed_claims(context, cluster)
+    members = []
+    for member in evidence.members:
+        fields = set(member.full) | {volume.field for volume in member.volumes}
+        fixed_fields = frozenset(field for field in fields if claim_of(member.name, field) in fixed_pvcs)
+        members.append(replace(member, fixed=fixed_fields))
+    return replace(evidence, members=tuple(members))
 
-    def fixed(member: MemberEvidence) -> frozenset[str]:
-        fields = {*member.full, *(volume.field for volume in member.volumes)}
-        return frozenset(field for field in fields if claim_of(member.name, field) in claims)
 
-    return replace(evidence, members=tuple(replace(one, fixed=fixed(one)) for one in evidence.members))
+def _may_lack_space(member: MemberEvidence) -> bool:
+    if member.full or member.failed_write:
+        return True
+    return any(nearly_full(volume) for volume in member.volumes)
 
 
 def fixed_claims(context: EngineContext, cluster: ClusterRef) -> set[str]:
-    """The claims whose storage class is known not to enlarge them. The roles of a namespace cannot grant the
-    right to read a class.
+    """Return the names of the PVCs whose StorageClass is known not to allow expansion.
+
+    A StorageClass that may not be read is skipped: a namespaced Role cannot grant that privilege.
     """
     api = context.kubernetes
     by_class: dict[str, set[str]] = {}

@@ -13,19 +13,25 @@ from hasteward_sql.postgresql.collect.checks import restore_checks
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-    """From the evidence of triage, the operator version on the pods, and what one member has."""
+    """Check the operator, the client programs, the free space and what a restore needs, for `doctor`.
+
+    The programs and the needs of a restore are checked on the first member whose server answers.
+    """
     evidence = collect(context, cluster)
     inputs = attempt("the objects of the cluster", lambda: read_repair_inputs(context, cluster, evidence))
     running = [member.name for member in evidence.members if isinstance(member.server, Known)]
-    return (
+    general_checks = (
         operator(cluster, evidence, inputs),
-        _programs(context, cluster, running),
+        _check_client_programs(context, cluster, running),
         capacity(cluster, evidence, inputs, fixed_claims(context, cluster)),
-        *(restore_checks(context, login_of(pod_of(cluster, running[0])), ROLE_HOSTS) if running else ()),
     )
+    if not running:
+        return general_checks
+    login = login_of(pod_of(cluster, running[0]))
+    return (*general_checks, *restore_checks(context, login, ROLE_HOSTS))
 
 
-def _programs(context: EngineContext, cluster: ClusterRef, running: list[str]) -> Check:
+def _check_client_programs(context: EngineContext, cluster: ClusterRef, running: list[str]) -> Check:
     if not running:
         return Check("programs", "no server answers, so no container was checked", Verdict.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), "psql", "pg_dump")

@@ -1,4 +1,4 @@
-"""Discovers clusters: every Cluster object but our scratch ones. Lists their members' pods and claims."""
+"""Discovers the Cluster objects, except hasteward's scratch clusters, and lists their pods and PVCs."""
 
 from __future__ import annotations
 
@@ -30,13 +30,16 @@ from hasteward_cnpg.resources import (
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-    """The clusters in `namespace`, or all for ""."""
+    """List the clusters in `namespace`, or in all namespaces if it is "".
+
+    Scratch clusters are not listed. A leftover scratch cluster is named in the entry of its source cluster.
+    """
     scratch_names: defaultdict[ClusterRef, list[str]] = defaultdict(list)
 
     def convert(body: Json) -> FoundCluster | None:
         scratch = as_kept(body)
         if scratch is None:
-            return _found(body)
+            return _to_found_cluster(body)
         metadata = body["metadata"]
         if scratch.kind is KeptKind.LEFTOVER and "deletionTimestamp" not in metadata:
             source = ClusterRef("cnpg", metadata["namespace"], metadata["labels"][LABEL_RECOVERY_OF])
@@ -52,7 +55,8 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
     return replace(listing, value=tuple(clusters))
 
 
-def _found(body: Json) -> FoundCluster:
+def _to_found_cluster(body: Json) -> FoundCluster:
+    """Convert a Cluster object to a list entry, noting hibernation and disabled reconciliation."""
     annotations = body["metadata"].get("annotations") or {}
     return replace(
         FoundCluster.of("cnpg", CLUSTERS, body),
@@ -62,12 +66,12 @@ def _found(body: Json) -> FoundCluster:
 
 
 def member_pods(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
-    """The members' pods by name."""
+    """Return the members' pods by name."""
     listed = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
     return {name_of(pod): pod for pod in listed}
 
 
 def data_claims(context: EngineContext, cluster: ClusterRef) -> list[Json]:
-    """The claims of the members' data volumes."""
+    """Return the PVCs of the members' data volumes."""
     labels = volume_selector(cluster.name)
     return context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=labels)

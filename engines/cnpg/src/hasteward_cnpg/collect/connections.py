@@ -9,7 +9,11 @@ from hasteward_cnpg.facts.connections import TITLES, out_of_connections, parse_p
 
 
 def read_connections(context: EngineContext, pod: PodRef, member: MemberEvidence) -> Connections | None:
-    """The sessions by role; None if the server failed to answer for another reason."""
+    """Count the sessions of a server that has no free connection, from its process titles.
+
+    Returns None unless the server rejected the query for that reason. All counts are 0 if the titles cannot
+    be read.
+    """
     if not isinstance(member.server, Unread) or not out_of_connections(member.server.reason):
         return None
     unknown = Connections(limit=0, reserved=0, used=0)

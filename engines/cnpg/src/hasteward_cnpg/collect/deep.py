@@ -76,7 +76,7 @@ class Reader:
     volumes: dict[str, tuple[VolumeFacts, ...]] = field(default_factory=dict)
 
     def files(self, member: MemberEvidence) -> Reading[FileFacts]:
-        """The member's files, if they can be read while nothing writes to them."""
+        """Read the member's files, unless the member is being seeded or its PVC is not known to be bound."""
         if member.seeding:
             return Unread(f"{member.name} is being seeded")
         match member.claim:
@@ -91,21 +91,22 @@ class Reader:
         return self._read(member)
 
     def _read(self, member: MemberEvidence) -> Reading[FileFacts]:
-        deep = self.context.depth >= Depth.DEEP
+        """Read the files in the member's container or, in a deep triage, in a helper pod if that is down."""
+        is_deep = self.context.depth >= Depth.DEEP
         if member.has_container:
             place = Place(pod_of(self.cluster, member.name), "")
-            found = read_files(self.context, place)
-            if isinstance(found, Known):
+            files = read_files(self.context, place)
+            if isinstance(files, Known):
                 self.places[member.name] = place
             # the container of a crashing server may have ended before the exec
-            if not failed(found) or not deep or self._runs(self._container(member.name)):
-                return found
-        if not deep:
+            if not failed(files) or not is_deep or self._writer_may_run(self._container_states(member.name)):
+                return files
+        if not is_deep:
             return Unread(f"the server of {member.name} is down; {BY_HELPER}")
-        return self._by_helper(member)
+        return self._read_in_helper_pod(member)
 
     @staticmethod
-    def _runs(containers: Known[_Containers] | Unread) -> bool:
+    def _writer_may_run(containers: Known[_Containers] | Unread) -> bool:
         """Whether a container runs that writes to the volumes; True if unknown."""
         if isinstance(containers, Unread):
             return True
@@ -113,74 +114,86 @@ class Reader:
             running for name, _, running in containers.value if name in {CONTAINER, BOOTSTRAP_CONTAINER}
         )
 
-    def _by_helper(self, member: MemberEvidence) -> Reading[FileFacts]:
-        claimed = self._claimed(member.name)
-        if isinstance(claimed, Unread):
-            return claimed
-        if (in_use := self._in_use(member.name, seeding=claimed.value[1])) is not None:
+    def _read_in_helper_pod(self, member: MemberEvidence) -> Reading[FileFacts]:
+        """Read the member's files through a helper pod that mounts its volumes.
+
+        The result is Unread if something may write to the volume, or if the PVC changed during the read.
+        """
+        before = self._pvc_identity(member.name)
+        if isinstance(before, Unread):
+            return before
+        _uid, is_seeding = before.value
+        in_use = self._why_in_use(member.name, seeding=is_seeding)
+        if in_use is not None:
             return in_use
         try:
-            helper = self._helper(member.name)
+            helper = self._helper_spec(member.name)
             pod = self.stack.enter_context(helper_pod(self.context, self.cluster.namespace, helper))
         except (HastewardError, ValueError) as error:
             return Unread(f"the files of {member.name}: {error}")
         place = Place(pod, DATA_DIRECTORY)
-        found = self._between_starts(member.name, place)
-        after = self._claimed(member.name)
+        files = self._read_between_starts(member.name, place)
+        after = self._pvc_identity(member.name)
         if isinstance(after, Unread):
             return after
-        if after != claimed:
+        if after != before:
             return Unread(f"the volume of {member.name} was replaced while its files were read")
-        if isinstance(found, Known):
+        if isinstance(files, Known):
             self.places[member.name] = place
-        return found
+        return files
 
-    def _in_use(self, name: str, *, seeding: bool) -> Unread | None:
-        """Why something may write to the member's volume; None if nothing does."""
+    def _why_in_use(self, name: str, *, seeding: bool) -> Unread | None:
+        """Return the reason why something may write to the member's volume, or None if nothing does."""
         if seeding:
             return Unread(f"{name} is being seeded")
-        ended = self._ended(name)
+        ended = self._wait_until_ended(name)
         if isinstance(ended, Unread):
             return ended
-        if self._runs(ended):
+        if self._writer_may_run(ended):
             return Unread(f"the container of {name} was started before its files could be read")
         return None
 
-    def _between_starts(self, name: str, place: Place) -> Reading[FileFacts]:
-        """The files, read while the container did not run. In a crash loop, the next pause is longer."""
+    def _read_between_starts(self, name: str, place: Place) -> Reading[FileFacts]:
+        """Read the files of a crash-looping member while its container is not running.
+
+        If the container started during the read, try again: the next back-off is longer.
+        """
         why = started = Unread(f"the container of {name} was started while its files were read")
         for _ in range(_TRIES):
-            before = self._ended(name)
+            before = self._wait_until_ended(name)
             if isinstance(before, Unread):
                 return before
-            if self._runs(before):
+            if self._writer_may_run(before):
                 return started
-            found = read_files(self.context, place)
-            after = self._container(name)
+            files = read_files(self.context, place)
+            after = self._container_states(name)
             if after == before:
-                return found
+                return files
             why = after if isinstance(after, Unread) else started
         return why
 
-    def _ended(self, name: str) -> Known[_Containers] | Unread:
+    def _wait_until_ended(self, name: str) -> Known[_Containers] | Unread:
         """Wait a while until the server's container is known to have ended, and return the last reading."""
         deadline = self.context.clock.monotonic() + _CRASH_SECONDS
-        while self._runs(found := self._container(name)) and self.context.clock.monotonic() <= deadline:
+        while (
+            self._writer_may_run(containers := self._container_states(name))
+            and self.context.clock.monotonic() <= deadline
+        ):
             self.context.clock.sleep(_POLL_SECONDS)
-        return found
+        return containers
 
     def reread_server(self, member: MemberEvidence) -> Reading[ServerFacts]:
-        """Query the server again."""
-        found: Reading[ServerFacts] = member.server
+        """Query the member's server again, with retries; return the first answer or the last failure."""
+        server: Reading[ServerFacts] = member.server
         for _ in range(_TRIES):
             pod = pod_of(self.cluster, member.name)
-            found = attempt(f"psql on {member.name}", lambda: read_server(self.context, pod))  # noqa: B023  called here
-            if isinstance(found, Known):
+            server = attempt(f"psql on {member.name}", lambda: read_server(self.context, pod))  # noqa: B023  called here
+            if isinstance(server, Known):
                 break
-        return found
+        return server
 
-    def _container(self, name: str) -> Known[_Containers] | Unread:
-        """What must not change while files are read: container states and restart counts."""
+    def _container_states(self, name: str) -> Known[_Containers] | Unread:
+        """Read the pod's container states and restart counts, which must not change while files are read."""
 
         def read() -> _Containers:
             try:
@@ -193,41 +206,46 @@ class Reader:
                 *(status.get("containerStatuses") or ()),
             ]
             return [
-                (one.get("name"), one.get("restartCount"), "running" in mapping(one.get("state")))
-                for one in statuses
+                (
+                    container.get("name"),
+                    container.get("restartCount"),
+                    "running" in mapping(container.get("state")),
+                )
+                for container in statuses
             ]
 
         return attempt(f"whether the container of {name} runs", read)
 
-    def _claimed(self, name: str) -> Known[tuple[str | None, bool]] | Unread:
-        """The UID of the member's volume, and whether it is being seeded. A new volume reuses the name of the
-        old one.
+    def _pvc_identity(self, name: str) -> Known[tuple[str | None, bool]] | Unread:
+        """Read the UID of the member's PVC, and whether the PVC is being seeded.
+
+        The UID reveals a replacement, because a new PVC reuses the name of the old PVC.
         """
 
         def read() -> tuple[str | None, bool]:
-            found = parse_volumes(data_claims(self.context, self.cluster))
-            return found.identities.get(name), name in found.seeding
+            volumes = parse_volumes(data_claims(self.context, self.cluster))
+            return volumes.identities.get(name), name in volumes.seeding
 
         return attempt(f"the volume claim of {name}", read)
 
-    def _helper(self, member: str) -> Helper:
+    def _helper_spec(self, member: str) -> Helper:
         facts = helper_facts(self.body, self.pods.get(member), self.pods)
         return facts.on_volumes(self.cluster, member, f"hasteward-{member}-{self.context.run.id}")
 
     def free(self, member: MemberEvidence) -> dict[str, int]:
         """Free bytes by volume, from the running container or from when the files were read."""
-        found = {volume.field: volume.free for volume in member.volumes}
-        if found or not isinstance(member.files, Known) or member.files.value.free is None:
-            return found
-        data, log = member.files.value.free
-        return {"storage": data} if data == log else {"storage": data, "walStorage": log}
+        free_bytes = {volume.field: volume.free for volume in member.volumes}
+        if free_bytes or not isinstance(member.files, Known) or member.files.value.free is None:
+            return free_bytes
+        data, wal = member.files.value.free
+        return {"storage": data} if data == wal else {"storage": data, "walStorage": wal}
 
 
 def deepen(reader: Reader, evidence: Evidence) -> Evidence:
     """Add free space, files, logs and WAL comparisons where they can change the answer."""
     running = [pod_of(reader.cluster, member.name) for member in evidence.members if member.has_container]
     reader.volumes = capacity_of_each(reader.context, running)
-    members = tuple(_with_free_space(reader, _with_files(reader, member)) for member in evidence.members)
+    members = tuple(_with_free_space(reader, _with_details(reader, member)) for member in evidence.members)
     evidence = _reread_writers(reader, replace(evidence, members=members))
     evidence = compare_with(reader, evidence, reference_of(evidence))
     # if several members are ahead of the reference, one may have all commits of the others
@@ -235,8 +253,9 @@ def deepen(reader: Reader, evidence: Evidence) -> Evidence:
 
 
 def _reread_writers(reader: Reader, evidence: Evidence) -> Evidence:
-    """Query writable servers again after files were read: the files may contain WAL that was written
-    meanwhile.
+    """Query the writable servers and the reference member again if any member's files were read.
+
+    The files may contain WAL that was written after the first query.
     """
     if not any(isinstance(member.files, Known) for member in evidence.members):
         return evidence
@@ -251,14 +270,19 @@ def _reread_writers(reader: Reader, evidence: Evidence) -> Evidence:
 
 
 def compare_with(reader: Reader, evidence: Evidence, other: MemberEvidence | None) -> Evidence:
-    """The evidence with every member's WAL compared with that of `other`."""
+    """Add to each member the comparison of its WAL with the WAL of `other`, where one is needed."""
     if other is None:
         return evidence
-    members = tuple(_compared(reader, member, other) for member in evidence.members)
+    members = tuple(_with_comparison(reader, member, other) for member in evidence.members)
     return replace(evidence, members=members)
 
 
-def _with_files(reader: Reader, member: MemberEvidence) -> MemberEvidence:
+def _with_details(reader: Reader, member: MemberEvidence) -> MemberEvidence:
+    """Add the member's volumes and whatever explains its state.
+
+    For a primary, that is a failed write in its log; for a standby that does not stream, its log. For a
+    server without a free connection it is the sessions, and for any other silent server its files and log.
+    """
     member = replace(member, volumes=reader.volumes.get(member.name, ()))
     if isinstance(member.server, Known):
         server = member.server.value
@@ -273,17 +297,18 @@ def _with_files(reader: Reader, member: MemberEvidence) -> MemberEvidence:
     if connections is not None:
         return replace(member, connections=connections)
     member = _with_log(reader, replace(member, files=reader.files(member)))
-    if _without_control(member.files):
+    if _has_broken_control_file(member.files):
         return replace(member, troubles=member.troubles | {Trouble.NO_CONTROL})
     return replace(member, troubles=member.troubles | login_troubles(why_not(member.server)))
 
 
 def _with_log(reader: Reader, member: MemberEvidence) -> MemberEvidence:
+    """Add the known problems and the last error from the member's server log."""
     lines = log_lines(reader.context, reader.cluster, member.name)
     return replace(member, troubles=troubles(lines), last_error=last_error(lines))
 
 
-def _without_control(files: Reading[FileFacts]) -> bool:
+def _has_broken_control_file(files: Reading[FileFacts]) -> bool:
     match files:
         case Known(facts):
             return facts.control.state == UNREADABLE
@@ -292,7 +317,10 @@ def _without_control(files: Reading[FileFacts]) -> bool:
 
 
 def _with_free_space(reader: Reader, member: MemberEvidence) -> MemberEvidence:
-    """The volume tells whether it is full; the server's log only counts if that is unknown."""
+    """Mark the volumes on which no WAL segment fits as full, and then read what retains the WAL.
+
+    Measured free space overrides a "disk full" in the server's log, which only counts without a measurement.
+    """
     free = reader.free(member)
     if not free:
         return member
@@ -305,7 +333,8 @@ def _with_free_space(reader: Reader, member: MemberEvidence) -> MemberEvidence:
     return replace(member, full=full, wal=wal, troubles=others | {Trouble.DISK_FULL})
 
 
-def _compared(reader: Reader, member: MemberEvidence, reference: MemberEvidence) -> MemberEvidence:
+def _with_comparison(reader: Reader, member: MemberEvidence, reference: MemberEvidence) -> MemberEvidence:
+    """Add the comparison with `reference` to the member, if it is needed, possible and not yet there."""
     if member.against(reference.name) is not None:
         return member
     relation = needs_comparison(member, reference)
@@ -317,8 +346,8 @@ def _compared(reader: Reader, member: MemberEvidence, reference: MemberEvidence)
         return member
     mine = _Wal(reader, member, member.position.value)
     theirs = _Wal(reader, reference, reference.position.value)
-    found = _comparison(mine, theirs, relation)
-    return replace(member, comparisons=(*member.comparisons, found))
+    comparison = _comparison(mine, theirs, relation)
+    return replace(member, comparisons=(*member.comparisons, comparison))
 
 
 @dataclass(frozen=True, slots=True)
@@ -330,6 +359,7 @@ class _Wal:
     position: Position
 
     def tally(self, relation: Relation, extent: int) -> Reading[Any]:
+        """Count the member's commits past the fork. `extent` is how much WAL the member has past it."""
         place = self.reader.places.get(self.member.name)
         if place is None:
             return Unread(f"the WAL of {self.member.name} cannot be read")
@@ -339,6 +369,7 @@ class _Wal:
         return read_tally(self.reader.context, place, self.position, relation.fork, segment)
 
     def checksum(self, relation: Relation) -> Reading[str]:
+        """Read a checksum of the member's last WAL bytes before the fork."""
         place = self.reader.places.get(self.member.name)
         if place is None:
             return Unread(f"the WAL of {self.member.name} cannot be read")
@@ -353,16 +384,18 @@ def _segment_bytes(member: MemberEvidence) -> int:
 
 
 def _comparison(mine: _Wal, theirs: _Wal, relation: Relation) -> Comparison:
+    """Count both members' commits past the fork, and check that their WAL just before it is equal."""
     return Comparison(
         to=theirs.member.name,
         fork=relation.fork,
         mine=mine.tally(relation, relation.mine),
         theirs=theirs.tally(relation, relation.theirs),
-        alike=_alike(mine.checksum(relation), theirs.checksum(relation)),
+        alike=_checksums_match(mine.checksum(relation), theirs.checksum(relation)),
     )
 
 
-def _alike(mine: Reading[str], theirs: Reading[str]) -> Reading[bool]:
+def _checksums_match(mine: Reading[str], theirs: Reading[str]) -> Reading[bool]:
+    """Return whether two checksums are equal, or else the reading that gave no checksum."""
     if not isinstance(theirs, Known):
         return theirs
     if not isinstance(mine, Known):

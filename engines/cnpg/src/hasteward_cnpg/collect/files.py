@@ -167,7 +167,10 @@ class Place:
 
 
 def output_of(context: EngineContext, place: Place, script: str, *arguments: str) -> str:
-    """What a script prints at `place`. Raises RunFailed if it fails."""
+    """Run a shell script in the container of `place` and return its output.
+
+    Raises RunFailed if the script fails, or NoPosition if `COUNT` fails because WAL is missing.
+    """
     argv = ["env", "LC_ALL=C", "TZ=UTC", "sh", "-c", script, "sh", *arguments]
     answer = capture(context, place.pod, argv)
     if answer.exit_status != 0:
@@ -179,17 +182,22 @@ def output_of(context: EngineContext, place: Place, script: str, *arguments: str
 
 
 def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
-    """The member's files; Absent if its volume is mounted and has no data directory."""
+    """Read a stopped member's control data and WAL position from its files.
+
+    The result is Absent if the mounted volume has no data, Illegible if the files give no position, and
+    Unread if they are in use or the read fails.
+    """
     source = f"the files of {place.pod.name}"
     try:
-        return _files(context, place, source)
+        return _inspect_directory(context, place, source)
     except NoPosition as error:
         return Illegible(f"{source}: {error}")
     except (HastewardError, ValueError) as error:
         return Unread(f"{source}: {error}")
 
 
-def _files(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
+def _inspect_directory(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
+    """Inspect the data directory and, if it is complete and no process uses it, find the end of its WAL."""
     look = parse_look(output_of(context, place, LOOK, place.directory))
     if look.running:
         return Unread(f"{source}: {IN_USE}")
@@ -203,10 +211,11 @@ def _files(context: EngineContext, place: Place, source: str) -> Reading[FileFac
         case Presence.PARTIAL:
             return Illegible(f"{source}: the data directory is incomplete")
         case Presence.THERE:
-            return Known(_walk(context, place, look), source)
+            return Known(_walk_wal(context, place, look), source)
 
 
-def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
+def _walk_wal(context: EngineContext, place: Place, look: Look) -> FileFacts:
+    """Return the facts of a data directory, after running pg_waldump up to the last valid WAL record."""
     control = control_of(look)
     start = start_of(control, look)
     first = segment_name(start.timeline, start.at, control.segment_bytes)
@@ -214,7 +223,7 @@ def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
     return FileFacts(control, parse_end(start, output, control.segment_bytes), look.free, look.standby)
 
 
-def _count(
+def _count_commits(
     context: EngineContext, place: Place, position: Position, part: Stretch, segment_bytes: int
 ) -> str:
     """The commits of one stretch. Raises NoPosition if a part of it is gone, RunFailed if a read fails.
@@ -231,10 +240,12 @@ def _count(
 def read_tally(
     context: EngineContext, place: Place, position: Position, fork: Lsn, segment_bytes: int
 ) -> Reading[Tally]:
-    """The commits that a member has past `fork`."""
+    """Count the commits in a member's WAL past `fork`; Illegible if a part of that WAL is gone."""
     source = f"pg_waldump in {place.pod.name}"
     try:
-        texts = [_count(context, place, position, part, segment_bytes) for part in past(position, fork)]
+        texts = [
+            _count_commits(context, place, position, part, segment_bytes) for part in past(position, fork)
+        ]
         return Known(parse_tally(texts), source)
     except NoPosition as error:
         return Illegible(f"{source}: {error}")

@@ -15,19 +15,22 @@ OBJECT = "cluster-uid"
 
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
-    """Query the primary, or another member if that fails. Raises InvalidInput if there is no cluster."""
+    """Return the Cluster's UID together with the identity that the primary, or else another member, reports.
+
+    Raises InvalidInput if the cluster does not exist.
+    """
     body = cluster_body(context, cluster)
     uid = body["metadata"].get("uid")
-    own = {OBJECT: str(uid)} if uid else {}
+    object_identifiers = {OBJECT: str(uid)} if uid else {}
     facts = parse_cluster(body)
     reasons = []
     for member in dict.fromkeys((facts.current_primary, *facts.instance_names)):
         if not member:
             continue
         try:
-            found = read_identity(short(context), login_of(pod_of(cluster, member)))
+            server_identity = read_identity(short(context), login_of(pod_of(cluster, member)))
         except HastewardError as error:
             reasons.append(f"{member}: {error.message}")
             continue
-        return Identity(own | dict(found.identifiers), found.data)
-    return Identity(own, Unread("; ".join(reasons) or "no server runs"))
+        return Identity(object_identifiers | dict(server_identity.identifiers), server_identity.data)
+    return Identity(object_identifiers, Unread("; ".join(reasons) or "no server runs"))

@@ -11,7 +11,7 @@ _LINES = 400
 def log_lines(
     context: EngineContext, cluster: ClusterRef, member: str, *, previous: bool = True
 ) -> list[str]:
-    """The last lines of the member's container; with `previous`, after those of the one before."""
+    """Return the last lines of the member's log; with `previous`, the previous container's come first."""
     pod = pod_of(cluster, member)
     earlier = container_log(context, pod, previous=True) if previous else []
     return earlier + container_log(context, pod, previous=False)

@@ -20,7 +20,10 @@ from hasteward_cnpg.resources import CLUSTERS, DATABASES, POOLERS, PUBLICATIONS,
 
 
 def read_related_objects(context: EngineContext, cluster: ClusterRef) -> Known[RelatedObjects] | Unread:
-    """All of them, or Unread: a list that could not be read is not empty."""
+    """Read the Poolers, Databases, Publications and Subscriptions that refer to the cluster.
+
+    If any list cannot be read, the whole result is Unread, so that the list is not mistaken for empty.
+    """
     return attempt("the objects that refer to the cluster", lambda: _read(context, cluster))
 
 

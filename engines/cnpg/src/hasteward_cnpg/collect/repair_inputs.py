@@ -35,8 +35,9 @@ from hasteward_sql.postgresql.collect.capacity import volumes
 
 
 def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> RepairInputs:
-    """Cluster, pods, claims and free space as they are now. Raises the Api* errors: there is no plan without
-    them.
+    """Read the Cluster, its pods, its PVCs and their free space for a repair plan.
+
+    Errors of the Kubernetes API are raised, because no plan can be made without these objects.
     """
     body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
     pods = member_pods(context, cluster)
@@ -45,7 +46,7 @@ def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Ev
         member.name: MemberInputs(
             pod=uid_of(pods.get(member.name)),
             claim=uid_of(claims.get(member.name)),
-            active=_active(pods.get(member.name)),
+            active=_is_pod_serving(pods.get(member.name)),
             helper=_helper(body, pods.get(member.name), pods),
             free_space=_free_space(context, cluster, member),
         )
@@ -55,16 +56,16 @@ def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Ev
 
 
 def check_may_claim(context: EngineContext, cluster: ClusterRef) -> None:
-    """Raises PermissionDenied without the right to create a volume, which few repairs need."""
-    _check_claim_right(context, cluster, "create", "a temporary volume is needed")
+    """Raise PermissionDenied without the privilege to create a PVC, which few repairs need."""
+    _check_pvc_privilege(context, cluster, "create", "a temporary volume is needed")
 
 
 def check_may_replace(context: EngineContext, cluster: ClusterRef) -> None:
-    """Raises PermissionDenied without the right to delete the volumes of a diverged replica."""
-    _check_claim_right(context, cluster, "delete", "replacing the PVCs of a diverged replica is needed")
+    """Raise PermissionDenied without the privilege to delete the PVCs of a diverged replica."""
+    _check_pvc_privilege(context, cluster, "delete", "replacing the PVCs of a diverged replica is needed")
 
 
-def _check_claim_right(context: EngineContext, cluster: ClusterRef, verb: str, need: str) -> None:
+def _check_pvc_privilege(context: EngineContext, cluster: ClusterRef, verb: str, need: str) -> None:
     with contextlib.suppress(ApiForbidden):  # we may have the right, but not the right to ask
         if not context.kubernetes.may(verb, PERSISTENT_VOLUME_CLAIMS, cluster.namespace):
             raise PermissionDenied(
@@ -74,7 +75,7 @@ def _check_claim_right(context: EngineContext, cluster: ClusterRef, verb: str, n
             )
 
 
-def _active(body: Json | None) -> bool:
+def _is_pod_serving(body: Json | None) -> bool:
     if body is None:
         return False
     pod = parse_pod(body)
@@ -82,6 +83,7 @@ def _active(body: Json | None) -> bool:
 
 
 def _helper(cluster: Mapping[str, Any], pod: Json | None, pods: Mapping[str, Json]) -> HelperFacts | None:
+    """Return what is needed to build a member's helper pod, or None if the objects do not provide it."""
     try:
         return helper_facts(cluster, pod, pods)
     except ValueError:
@@ -89,7 +91,7 @@ def _helper(cluster: Mapping[str, Any], pod: Json | None, pods: Mapping[str, Jso
 
 
 def _free_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> Reading[FreeSpace]:
-    """From the running container, else from when the files were read."""
+    """Measure the free space in the member's running container, or take it from the read of its files."""
     name = member.name
     if member.has_container:
 

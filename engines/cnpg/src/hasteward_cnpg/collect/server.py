@@ -91,5 +91,5 @@ def server_query(context: EngineContext, pod: PodRef) -> Query[ServerFacts]:
 
 
 def read_server(context: EngineContext, pod: PodRef) -> ServerFacts:
-    """Run the query now."""
+    """Query the state of the server in `pod`. Raises HastewardError or ValueError if that fails."""
     return server_query(context, pod).run(context)

@@ -28,6 +28,6 @@ echo "@@end"
 
 
 def read_wal(context: EngineContext, place: Place) -> Reading[WalFacts]:
-    """The WAL at `place`, whether its server runs or not."""
+    """Read a member's WAL segments, their archive status and its slots, whether its server runs or not."""
     source = f"the WAL of {place.pod.name}"
     return attempt(source, lambda: parse_wal(output_of(context, place, WAL, place.directory)))

@@ -52,7 +52,7 @@ from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import RECONCILIATION
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
-_ORDER = {Severity.CRITICAL: 0, Severity.WARNING: 1, Severity.INFO: 2}
+_SEVERITY_ORDER = {Severity.CRITICAL: 0, Severity.WARNING: 1, Severity.INFO: 2}
 
 
 def report(
@@ -78,7 +78,9 @@ def report(
         details=_details(evidence, analysis),
         newest=analysis.newest,
         primaries=_primaries(evidence),
-        donors=tuple(one.member for one in analysis.assessments if one.health is Health.HEALTHY),
+        donors=tuple(
+            assessed.member for assessed in analysis.assessments if assessed.health is Health.HEALTHY
+        ),
         evidence=evidence,
         maintenance=_maintenance(evidence),
         failover_off=isinstance(evidence.cluster, Known) and evidence.cluster.value.reconciliation_off,
@@ -88,19 +90,21 @@ def report(
 
 
 def _maintenance(evidence: Evidence) -> str:
-    """What somebody has switched off, as text."""
+    """Describe what was switched off on purpose: reconciliation, hibernation, fences; "" if nothing."""
     if not isinstance(evidence.cluster, Known):
         return ""
     facts = evidence.cluster.value
     # the operator's fence of a diverged replica asks for a repair
     names = [member.name for member in evidence.members if member.name not in facts.diverged]
     fenced = ", ".join(filter(facts.is_fenced, names))
-    found = (
-        f"reconciliation is paused ({RECONCILIATION}: disabled)" if facts.reconciliation_off else "",
-        "the cluster is hibernated" if facts.hibernated else "",
-        f"fenced: {fenced}" if fenced else "",
-    )
-    return "; ".join(filter(None, found))
+    notes = []
+    if facts.reconciliation_off:
+        notes.append(f"reconciliation is paused ({RECONCILIATION}: disabled)")
+    if facts.hibernated:
+        notes.append("the cluster is hibernated")
+    if fenced:
+        notes.append(f"fenced: {fenced}")
+    return "; ".join(notes)
 
 
 def _primaries(evidence: Evidence) -> tuple[str, ...]:
@@ -120,61 +124,74 @@ def diagnose(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, patience: float = PATIENCE_SECONDS
 ) -> tuple[Diagnosis, ...]:
     """All findings, the most severe first."""
-    found = [*availability.findings(cluster, evidence, analysis), *findings(cluster, evidence, analysis)]
-    found += outlook.findings(cluster, evidence, analysis)
+    diagnoses = [*availability.findings(cluster, evidence, analysis), *findings(cluster, evidence, analysis)]
+    diagnoses += outlook.findings(cluster, evidence, analysis)
     # the primary first: while it is down, the findings about its replicas are only consequences
     primary = reference_of(evidence)
     for member in sorted(evidence.members, key=lambda member: member is not primary):
-        diverged = _diverged(cluster, evidence, analysis, member)
-        found += [diverged] if diverged else _of_member(cluster, evidence, analysis, member, patience)
-    found += _restore_leftovers(cluster, evidence, analysis)
-    return tuple(sorted(found, key=lambda one: _ORDER[one.severity]))
+        diverged = _diverged_finding(cluster, evidence, analysis, member)
+        diagnoses += (
+            [diverged] if diverged else _member_findings(cluster, evidence, analysis, member, patience)
+        )
+    diagnoses += _restore_leftovers(cluster, evidence, analysis)
+    return tuple(sorted(diagnoses, key=lambda diagnosis: _SEVERITY_ORDER[diagnosis.severity]))
 
 
-def _of_member(
+def _member_findings(
     cluster: ClusterRef,
     evidence: Evidence,
     analysis: Analysis,
     member: MemberEvidence,
     patience: float,
 ) -> Iterator[Diagnosis]:
-    """The findings about one member; for a recovering one, only that it recovers."""
+    """Yield the findings about one member. A recovering member only gets a finding about its recovery."""
     assessed = analysis.assessment(member.name)
     facts = cluster_of(evidence)
     recovering = analysis.recovering.get(member.name, "")
     if assessed is None or (facts is not None and facts.hibernated and assessed.health is Health.DOWN):
         return
     if recovering:
-        yield _recovering(cluster, member, recovering)
+        yield _recovery_finding(cluster, member, recovering)
         return
-    heal = _repair(cluster, analysis, assessed)
+    repair_command = _repair_command(cluster, analysis, assessed)
     primary = evidence.member(analysis.primary)
-    reference = primary.server.value if primary is not None and isinstance(primary.server, Known) else None
+    primary_server = (
+        primary.server.value if primary is not None and isinstance(primary.server, Known) else None
+    )
     yield from replay_paused(cluster, member)
     yield from not_ready(cluster, member, primary=member is primary)
     if facts is not None and source_disconnected(member, facts) and assessed.health is not Health.DOWN:
         if not member.advancing:
             yield source_lost(cluster, facts, assessed)
         return
-    yield from log_findings(cluster, member, heal)
+    yield from log_findings(cluster, member, repair_command)
     if assessed.health is Health.HEALTHY:
         return
-    yield from slot_findings(cluster, member, reference, heal)
+    yield from slot_findings(cluster, member, primary_server, repair_command)
     yield from conninfo_shadowed(cluster, member)
-    yield from never_received(cluster, member, reference, heal)
+    yield from never_received(cluster, member, primary_server, repair_command)
     if assessed.health is Health.DOWN:
         yield from restart_in_vain(cluster, member, assessed, patience)
     # a fence does not stop every server
-    runs = Trouble.NO_LOGIN in member.troubles or member in readable_when_stopped(evidence, patience=patience)
-    if assessed.health is Health.DOWN and facts is not None and facts.is_fenced(member.name) and not runs:
+    still_runs = Trouble.NO_LOGIN in member.troubles or member in readable_when_stopped(
+        evidence, patience=patience
+    )
+    if (
+        assessed.health is Health.DOWN
+        and facts is not None
+        and facts.is_fenced(member.name)
+        and not still_runs
+    ):
         endangered = rewound_at_start(evidence, analysis.standing, member.name)
-        yield _fenced(cluster, facts, assessed, endangered, heal if only_if_named(assessed) else "")
+        yield _fenced_finding(
+            cluster, facts, assessed, endangered, repair_command if only_if_named(assessed) else ""
+        )
     else:
-        yield from _state(cluster, evidence, assessed, heal, patience)
+        yield from _health_findings(cluster, evidence, assessed, repair_command, patience)
 
 
-def _repair(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> str:
-    """The repair for a member; "" if none helps. Without a primary, no replica can be repaired."""
+def _repair_command(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> str:
+    """Return the command that repairs a member, or "" if none helps, as for a replica without a primary."""
     if assessed.member in analysis.illegible:
         return commands.repair(cluster)
     if not analysis.primary and assessed.remediation is not Remediation.RELIEF:
@@ -184,18 +201,18 @@ def _repair(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> st
     return commands.repair_for(cluster, analysis.authority, assessed)
 
 
-def _diverged(
+def _diverged_finding(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
 ) -> Diagnosis | None:
     """The only finding about a replica that the operator fences as diverged; None for other members."""
     facts, assessed = cluster_of(evidence), analysis.assessment(member.name)
     if facts is None or assessed is None or facts.hibernated or member.name not in facts.diverged:
         return None
-    remedy = _repair(cluster, analysis, assessed)
+    remedy = _repair_command(cluster, analysis, assessed)
     if member in readable_when_stopped(evidence):
         remedy = commands.triage(cluster, "--deep=stop")
     elif failed(member.position):
-        remedy = _read_more(cluster, evidence, member.name)
+        remedy = _investigation_command(cluster, evidence, member.name)
     return Diagnosis(
         "cnpg-replica-diverged",
         Severity.CRITICAL,
@@ -206,23 +223,35 @@ def _diverged(
     )
 
 
-def _fenced(
-    cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment, endangered: tuple[str, ...], heal: str
+def _fenced_finding(
+    cluster: ClusterRef,
+    facts: ClusterFacts,
+    assessed: Assessment,
+    endangered: tuple[str, ...],
+    repair_command: str,
 ) -> Diagnosis:
-    """The remedy lifts the fence only if that loses no commit, and the member needs no repair (`heal`)."""
+    """Return the finding about a member that is down because it is fenced.
+
+    Lifting the fence is only advised if the member needs no repair (`repair_command` is "") and no member is
+    `endangered`: the operator could rewind those members and lose their commits.
+    """
     name = assessed.member
-    seen, remedy = assessed.evidence, commands.unfence(cluster, facts, name)
-    if heal:
-        seen, remedy = (*seen, assessed.reason), heal
+    observations, remedy = assessed.evidence, commands.unfence(cluster, facts, name)
+    if repair_command:
+        observations, remedy = (*observations, assessed.reason), repair_command
     elif endangered:
-        seen = (*seen, f"without the fence, the operator may rewind {', '.join(endangered)} and lose commits")
+        observations = (
+            *observations,
+            f"without the fence, the operator may rewind {', '.join(endangered)} and lose commits",
+        )
         remedy = commands.repair(cluster)
     severity = Severity.CRITICAL if name == facts.current_primary else Severity.WARNING
     summary = f"{name} is fenced: its server was stopped on purpose"
-    return Diagnosis("cnpg-member-fenced", severity, summary, seen, remedy, name)
+    return Diagnosis("cnpg-member-fenced", severity, summary, observations, remedy, name)
 
 
-def _recovering(cluster: ClusterRef, member: MemberEvidence, why: str) -> Diagnosis:
+def _recovery_finding(cluster: ClusterRef, member: MemberEvidence, why: str) -> Diagnosis:
+    """Return the finding about a member that recovers or is being seeded, or whose seeding is stuck."""
     if failure := member.failed_join:
         log = (f"its log: {failure.error}",) if failure.error else ()
         return Diagnosis(
@@ -257,20 +286,23 @@ def _restore_leftovers(cluster: ClusterRef, evidence: Evidence, analysis: Analys
     member = evidence.member(analysis.primary)
     if member is None or not isinstance(member.server, Known):
         return ()
-    found = []
+    diagnoses = []
     for database in member.server.value.databases:
         size = "size not read" if database.size is None else human(database.size)
-        which = f"database {database.name} ({size})"
+        description = f"database {database.name} ({size})"
         if database.name.startswith(OLD_PREFIX):
-            found.append(_kept(cluster, member.name, database, which))
+            diagnoses.append(_kept_database_finding(cluster, member.name, database, description))
         elif database.loading or database.name.startswith(NEW_PREFIX):
-            found.append(_unfinished(cluster, member.name, database, which))
-    return tuple(found)
+            diagnoses.append(_unfinished_restore_finding(cluster, member.name, database, description))
+    return tuple(diagnoses)
 
 
-def _unfinished(cluster: ClusterRef, member: str, database: DatabaseSize, which: str) -> Diagnosis:
+def _unfinished_restore_finding(
+    cluster: ClusterRef, member: str, database: DatabaseSize, description: str
+) -> Diagnosis:
+    """Return the finding about a database that a restore is still loading, or has left half-loaded."""
     summary = "a restore is loading, or was interrupted before its swap; the live databases are unchanged"
-    evidence, remedy = [which], f"hasteward restore {cluster.flags}"
+    evidence, remedy = [description], f"hasteward restore {cluster.flags}"
     if not database.name.startswith(NEW_PREFIX):
         name = shlex.quote(database.name)
         evidence.append(f"if you have completed it by hand: hasteward discard --mark {name} {cluster.flags}")
@@ -278,25 +310,29 @@ def _unfinished(cluster: ClusterRef, member: str, database: DatabaseSize, which:
     return Diagnosis("cnpg-restore-unfinished", Severity.WARNING, summary, tuple(evidence), remedy, member)
 
 
-def _kept(cluster: ClusterRef, member: str, database: DatabaseSize, which: str) -> Diagnosis:
+def _kept_database_finding(
+    cluster: ClusterRef, member: str, database: DatabaseSize, description: str
+) -> Diagnosis:
+    """Return the finding about a database that a restore or an undo has replaced and kept."""
     drop = f"hasteward discard {shlex.quote(database.name)} {cluster.flags}"
     if database.undone:
         summary = "an undo kept the restored database; it takes space until you drop it"
-        return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (which,), drop, member)
+        return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (description,), drop, member)
     summary = "a restore kept the replaced database; it takes space until you drop it"
-    evidence = (which, "once it is dropped, the restore cannot be undone")
+    evidence = (description, "once it is dropped, the restore cannot be undone")
     return Diagnosis("cnpg-restore-kept", Severity.INFO, summary, evidence, drop, member)
 
 
-def _state(
-    cluster: ClusterRef, evidence: Evidence, assessment: Assessment, heal: str, patience: float
+def _health_findings(
+    cluster: ClusterRef, evidence: Evidence, assessment: Assessment, repair_command: str, patience: float
 ) -> Iterator[Diagnosis]:
+    """Yield the general finding for the member's health, or nothing if the member is healthy."""
     name = assessment.member
     match assessment.health:
         case Health.HEALTHY:
             return
         case Health.DOWN:
-            yield _down(cluster, evidence, assessment, heal, patience)
+            yield _down_finding(cluster, evidence, assessment, repair_command, patience)
         case Health.LAGGING:
             yield Diagnosis(
                 "cnpg-replica-lagging",
@@ -312,7 +348,7 @@ def _state(
                 Severity.CRITICAL,
                 f"{name} runs, but does not stream from the primary",
                 assessment.evidence,
-                heal or commands.logs(cluster, name),
+                repair_command or commands.logs(cluster, name),
                 name,
             )
         case Health.UNDETERMINABLE:
@@ -321,17 +357,23 @@ def _state(
                 Severity.WARNING,
                 f"the state of {name} is unknown",
                 (*assessment.evidence, *(f"unknown: {lacking}" for lacking in assessment.missing)),
-                _allow(cluster) if _forbidden(evidence, name) else heal or commands.logs(cluster, name),
+                _exec_privilege_check_command(cluster)
+                if _is_exec_forbidden(evidence, name)
+                else repair_command or commands.logs(cluster, name),
                 name,
             )
 
 
-def _down(
-    cluster: ClusterRef, evidence: Evidence, assessment: Assessment, heal: str, patience: float
+def _down_finding(
+    cluster: ClusterRef, evidence: Evidence, assessment: Assessment, repair_command: str, patience: float
 ) -> Diagnosis:
+    """Return the finding about a member that is down, with the specific cause if it is known.
+
+    The server may hang or refuse logins, or a fence may keep the operator from creating the pod.
+    """
     name = assessment.member
     identifier, summary = "cnpg-member-down", f"{name} is down"
-    remedy = heal or _read_more(cluster, evidence, name)
+    remedy = repair_command or _investigation_command(cluster, evidence, name)
     if name in {member.name for member in readable_when_stopped(evidence, patience=patience)}:
         identifier = "cnpg-server-hangs"
         summary = f"the server of {name} runs but does not answer, so its data could not be checked"
@@ -350,9 +392,11 @@ def _down(
     return Diagnosis(identifier, Severity.CRITICAL, summary, assessment.evidence, remedy, name)
 
 
-def _read_more(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
-    """A repair reads files that a plain triage does not, and can then decide whether it may repair the
-    member. Without a primary it may not, so a deep triage reads them.
+def _investigation_command(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
+    """Return the command that finds out more about a member that could not be read.
+
+    If the files need a helper pod, that is a repair, which reads them and then decides whether it may repair
+    the member. Without a primary it may not, so a deep triage is advised instead.
     """
     member = evidence.member(name)
     if member is not None and isinstance(member.files, Unread) and BY_HELPER in member.files.reason:
@@ -362,16 +406,17 @@ def _read_more(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
     return commands.describe_pod(cluster, name)
 
 
-def _forbidden(evidence: Evidence, name: str) -> bool:
+def _is_exec_forbidden(evidence: Evidence, name: str) -> bool:
     member = evidence.member(name)
     return member is not None and isinstance(member.server, Forbidden)
 
 
-def _allow(cluster: ClusterRef) -> str:
+def _exec_privilege_check_command(cluster: ClusterRef) -> str:
     return f"kubectl auth can-i create pods --subresource=exec -n {cluster.namespace}"
 
 
 def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
+    """Build the `details` JSON object of the triage report; `report` lists its keys."""
     details: dict[str, Any] = {
         "primary": analysis.primary or None,
         "detachedVolumes": list(evidence.detached),

@@ -24,7 +24,7 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
     """What prevents clients from working, the primary's problems first."""
     facts = cluster_of(evidence)
     named = facts.current_primary if facts is not None else ""
-    for member in sorted(evidence.members, key=lambda one: one.name != named):
+    for member in sorted(evidence.members, key=lambda member: member.name != named):
         yield from disk_full(cluster, evidence, analysis, member)
         yield from _writes_fail(cluster, facts, member)
         yield from _out_of_connections(cluster, member)
@@ -35,76 +35,87 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
 def _writes_fail(
     cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence
 ) -> Iterator[Diagnosis]:
-    """Writes that fail although the volume is not full. A statement that ran out of space for its own files
-    has freed it again, so that alone is a warning.
+    """Yield a finding if writes fail on a volume that is not full.
+
+    A statement that ran out of space for its own files has freed that space again, so this alone is a
+    warning.
     """
     if Trouble.DISK_FULL in member.troubles:
         return
-    seen = [f"the volume of spec.{volume.field}: {volume.fault}" for volume in member.volumes if volume.fault]
-    grave, remedy = bool(seen), commands.describe_pod(cluster, member.name)
+    observations = [
+        f"the volume of spec.{volume.field}: {volume.fault}" for volume in member.volumes if volume.fault
+    ]
+    is_critical, remedy = bool(observations), commands.describe_pod(cluster, member.name)
     write = member.failed_write
     if write is not None and write.age < _RECENT_SECONDS:
-        seen.append(f"its log, {write.age:.0f} s ago: {write.line}")
-        tightest = min(member.volumes, key=lambda volume: volume.free, default=None)
-        if write.for_space and tightest is not None and not grave:
-            remedy = more_space(cluster, facts, member, tightest.field)
-        grave = grave or not write.for_space or any(map(nearly_full, member.volumes))
-    if seen:
-        severity = Severity.CRITICAL if grave else Severity.WARNING
-        summary = f"writes {'fail' if grave else 'have failed'} on a volume of {member.name}"
-        yield Diagnosis("cnpg-writes-fail", severity, summary, tuple(seen), remedy, member.name)
+        observations.append(f"its log, {write.age:.0f} s ago: {write.line}")
+        fullest_volume = min(member.volumes, key=lambda volume: volume.free, default=None)
+        if write.for_space and fullest_volume is not None and not is_critical:
+            remedy = more_space(cluster, facts, member, fullest_volume.field)
+        is_critical = is_critical or not write.for_space or any(map(nearly_full, member.volumes))
+    if observations:
+        severity = Severity.CRITICAL if is_critical else Severity.WARNING
+        summary = f"writes {'fail' if is_critical else 'have failed'} on a volume of {member.name}"
+        yield Diagnosis("cnpg-writes-fail", severity, summary, tuple(observations), remedy, member.name)
 
 
 def _out_of_connections(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
-    known = member.server.value.connections if isinstance(member.server, Known) else member.connections
-    if known is None or not (known.exhausted or isinstance(member.server, Unread)):
+    """Yield a finding if the member's server rejects clients because all connections are taken."""
+    connections = member.server.value.connections if isinstance(member.server, Known) else member.connections
+    if connections is None or not (connections.exhausted or isinstance(member.server, Unread)):
         return
-    most = f", {known.held} of them by {known.holder}" if known.holder else ""
+    largest_share = f", {connections.held} of them by {connections.holder}" if connections.holder else ""
     yield Diagnosis(
         "cnpg-connections-exhausted",
         Severity.CRITICAL,
         f"{member.name} has no free connection: clients are rejected (too many clients already)",
-        (f"{counted(known.used, 'connection')} taken{most}", *_limits(known)),
-        _end_sessions(cluster, member, known),
+        (f"{counted(connections.used, 'connection')} taken{largest_share}", *_limits(connections)),
+        _end_sessions(cluster, member, connections),
         member.name,
     )
 
 
-def _limits(known: Connections) -> tuple[str, ...]:
-    if not known.limit:
+def _limits(connections: Connections) -> tuple[str, ...]:
+    """Return the line of evidence about max_connections, or no line if the limit is unknown."""
+    if not connections.limit:
         return ()
-    return (f"max_connections {known.limit}, {known.reserved} of them reserved",)
+    return (f"max_connections {connections.limit}, {connections.reserved} of them reserved",)
 
 
-def _end_sessions(cluster: ClusterRef, member: MemberEvidence, known: Connections) -> str:
-    """End the sessions of the role with the most connections; only the idle ones, if there are any."""
-    idle = known.idle > 0
+def _end_sessions(cluster: ClusterRef, member: MemberEvidence, connections: Connections) -> str:
+    """Return the command that ends the sessions of the role with the most connections.
+
+    If the role has idle sessions, only these are ended. A server that does not answer gets signals instead of
+    SQL; if the role is unknown too, the command only lists the sessions.
+    """
+    idle = connections.idle > 0
     if isinstance(member.server, Known):
-        which = f"usename = {literal(known.holder)}" + (" AND state = 'idle'" if idle else "")
-        ending = f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {which}"  # noqa: S608  quoted
-        return commands.psql(cluster, member.name, ending)
-    if not known.holder:
+        condition = f"usename = {literal(connections.holder)}" + (" AND state = 'idle'" if idle else "")
+        sql = f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {condition}"  # noqa: S608  quoted
+        return commands.psql(cluster, member.name, sql)
+    if not connections.holder:
         return commands.list_sessions(cluster, member.name)
-    return commands.end_sessions(cluster, member.name, known.holder, idle=idle)
+    return commands.end_sessions(cluster, member.name, connections.holder, idle=idle)
 
 
 def _hanging_commits(
-    cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence, known: Synchronous | None
+    cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence, sync: Synchronous | None
 ) -> Iterator[Diagnosis]:
-    if known is None or not (known.lacking or (known.waiting and known.longest > _LONG_SECONDS)):
+    """Yield a finding if synchronous standbys are missing, or commits have waited too long for them."""
+    if sync is None or not (sync.lacking or (sync.waiting and sync.longest > _LONG_SECONDS)):
         return
     waiting = ""
-    if known.waiting:
-        waiting = f"{counted(known.waiting, 'session')} waiting, the longest for {known.longest:.0f} s"
-    told = (
-        f"synchronous_standby_names is {known.names}: {known.needed} must confirm, {known.confirming} can",
+    if sync.waiting:
+        waiting = f"{counted(sync.waiting, 'session')} waiting, the longest for {sync.longest:.0f} s"
+    observations = (
+        f"synchronous_standby_names is {sync.names}: {sync.needed} must confirm, {sync.confirming} can",
         *filter(None, (waiting,)),
     )
     yield Diagnosis(
         "cnpg-commits-hang",
         Severity.CRITICAL,
         f"commits on {member.name} hang: synchronous standbys that have to confirm them are missing",
-        told,
+        observations,
         commands.patch(cluster, _relaxed_durability(facts)),
         member.name,
     )

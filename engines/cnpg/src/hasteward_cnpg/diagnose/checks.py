@@ -20,35 +20,43 @@ _IDLE = {"cnpg-operator-silent", "cnpg-reconciliation-off", "cnpg-hibernated"}
 
 
 def operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs]) -> Check:
-    """Whether the operator works, and its version. A repair relies on it for some members."""
+    """Check that the operator works, and report its version. A repair relies on it for some members."""
     if not isinstance(evidence.cluster, Known):
         return Check("operator", why_not(evidence.cluster), Verdict.SKIPPED)
-    for found in findings(cluster, evidence, analyse(evidence)):
-        if found.id in _IDLE:
-            return Check.diagnosed("operator", found)
+    for finding in findings(cluster, evidence, analyse(evidence)):
+        if finding.id in _IDLE:
+            return Check.diagnosed("operator", finding)
     version = inputs.value.version if isinstance(inputs, Known) else None
-    told = ".".join(map(str, version)) if version else "of unknown version"
-    return Check("operator", f"CloudNativePG {told} appears to work")
+    version_text = ".".join(map(str, version)) if version else "of unknown version"
+    return Check("operator", f"CloudNativePG {version_text} appears to work")
 
 
 def capacity(
     cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs], fixed: Collection[str] = ()
 ) -> Check:
-    """During a restore both copies must fit on every member's volume. The claims in `fixed` cannot grow."""
+    """Check that every member has space for a restored copy of all databases beside the live data.
+
+    `fixed` names the PVCs that cannot be enlarged.
+    """
     servers = [member.server.value for member in evidence.members if isinstance(member.server, Known)]
     primary = next((server for server in servers if not server.in_recovery), None)
     if primary is None:
         return Check("capacity", "no primary answers, so the size of its data is unknown", Verdict.SKIPPED)
     if not isinstance(inputs, Known):
         return Check("capacity", why_not(inputs), Verdict.SKIPPED)
-    ours = (NEW_PREFIX, OLD_PREFIX)
-    need = 64 * MIB + sum(one.size or 0 for one in primary.databases if not one.name.startswith(ours))
+    restore_prefixes = (NEW_PREFIX, OLD_PREFIX)
+    live_databases = [
+        database for database in primary.databases if not database.name.startswith(restore_prefixes)
+    ]
+    need = 64 * MIB + sum(database.size or 0 for database in live_databases)
     free = {name: member.free_space for name, member in inputs.value.members.items()}
     short = {
-        name: one.value.data for name, one in free.items() if isinstance(one, Known) and one.value.data < need
+        name: space.value.data
+        for name, space in free.items()
+        if isinstance(space, Known) and space.value.data < need
     }
     if short:
-        name = min(short, key=lambda one: short[one])
+        name = min(short, key=lambda member: short[member])
         facts = cluster_of(evidence)
         return Check(
             "capacity",
@@ -60,7 +68,8 @@ def capacity(
             if name in fixed
             else commands.enlarge(cluster, facts, "storage", name),
         )
-    if unread := [why for one in free.values() if (why := why_not(one))]:
+    unread = [why_not(space) for space in free.values() if why_not(space)]
+    if unread:
         return Check("capacity", "; ".join(unread), Verdict.SKIPPED)
     return Check(
         "capacity",

@@ -21,15 +21,18 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
     yield from _two_primaries(cluster, analysis)
     if facts is not None:
         yield from _change_of_primary(cluster, facts, evidence, analysis)
-        yield from _switches(cluster, facts)
+        yield from _annotation_findings(cluster, facts)
     yield from _operator_inactive(evidence)
     for member in evidence.members:
         yield from _rewound(cluster, member)
-        yield from _claims(cluster, member)
+        yield from _pvc_findings(cluster, member)
 
 
 def _authority(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
-    """Where a person must decide, the remedy is a plain repair: that names the choices."""
+    """Yield findings if the primary lacks the latest data, members have diverged, or files give no position.
+
+    Where a person must decide, the remedy is a plain repair, which lists the choices.
+    """
     against = tuple(q.text for q in analysis.questions if q.kind in {Uncertainty.AHEAD, Uncertainty.DIVERGED})
     match analysis.authority:
         case Authority.LEADER_NOT_PRIMARY:
@@ -51,21 +54,25 @@ def _authority(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> I
 
 
 def _ahead(
-    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, against: tuple[str, ...]
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, objections: tuple[str, ...]
 ) -> Diagnosis:
-    """A former primary is rewound by its operator as soon as it starts, unless it is promoted before."""
+    """Return the finding that a member other than the primary has the latest data and should be promoted.
+
+    A stopped former primary gets a warning: the operator rewinds it as soon as it starts, unless it is
+    promoted first.
+    """
     leader = analysis.newest[0]
     member, assessed = evidence.member(leader), analysis.assessment(leader)
     if member is None or (member.writes and not isinstance(member.server, Known)):
-        against = (
-            *against,
+        objections = (
+            *objections,
             f"when {leader} starts, its operator rewinds it to the primary and these commits are lost",
         )
     return Diagnosis(
         "cnpg-authority-not-primary",
         Severity.CRITICAL,
         f"the latest data is on {', '.join(analysis.newest)}, which is not the primary",
-        against,
+        objections,
         commands.promote(cluster, None if assessed is None else assessed.ordinal),
         leader,
     )
@@ -74,63 +81,73 @@ def _ahead(
 def _two_primaries(cluster: ClusterRef, analysis: Analysis) -> Iterator[Diagnosis]:
     for question in analysis.questions:
         if question.kind is Uncertainty.TWO_PRIMARIES:
-            words = tuple(
-                f"{one.member}: {word}"
-                for one in analysis.assessments
-                if one.role == "primary"
-                for word in one.evidence
+            observations = tuple(
+                f"{assessed.member}: {line}"
+                for assessed in analysis.assessments
+                if assessed.role == "primary"
+                for line in assessed.evidence
             )
             remedy = commands.describe(cluster)
-            yield Diagnosis("cnpg-two-primaries", Severity.CRITICAL, question.text, words, remedy)
+            yield Diagnosis("cnpg-two-primaries", Severity.CRITICAL, question.text, observations, remedy)
 
 
 def _change_of_primary(
     cluster: ClusterRef, facts: ClusterFacts, evidence: Evidence, analysis: Analysis
 ) -> Iterator[Diagnosis]:
+    """Yield a finding if the cluster has no primary yet, or a switchover has not finished.
+
+    Cancelling the switchover is only advised if the target is proven to be a standby still, and so has no
+    commits of its own.
+    """
     if facts.creating:
         summary = "the cluster is being created and has no primary yet"
         phase = (f"phase: {facts.phase or 'none'}",)
         yield Diagnosis("cnpg-being-created", Severity.INFO, summary, phase, commands.describe(cluster))
     if not facts.switching:
         return
-    old, new = facts.current_primary, evidence.member(facts.target_primary)
-    seen = [f"currentPrimary {old}, targetPrimary {facts.target_primary}"]
+    old, target = facts.current_primary, evidence.member(facts.target_primary)
+    observations = [f"currentPrimary {old}, targetPrimary {facts.target_primary}"]
     remedy = commands.describe(cluster)
     if facts.is_fenced(old):
-        seen.append(f"{old} is fenced and keeps the primary's Lease, so the switchover waits for it")
+        observations.append(f"{old} is fenced and keeps the primary's Lease, so the switchover waits for it")
         if analysis.standing.get(facts.target_primary) is Standing.COMPLETE and "*" not in facts.fenced:
             remedy = commands.unfence(cluster, facts, old)
-        elif _not_promoted(new):
+        elif _is_proven_standby(target):
             remedy = commands.cancel_switchover(cluster, old)
-    elif new is not None and not isinstance(new.server, Known) and new.name not in analysis.recovering:
-        seen.append(f"{new.name} is down; without the switchover, {old} becomes the primary again")
-        if _not_promoted(new):
+    elif (
+        target is not None and not isinstance(target.server, Known) and target.name not in analysis.recovering
+    ):
+        observations.append(f"{target.name} is down; without the switchover, {old} becomes the primary again")
+        if _is_proven_standby(target):
             remedy = commands.cancel_switchover(cluster, old)
-        elif failed(new.position):
+        elif failed(target.position):
             remedy = commands.triage(cluster, "--deep")
-    elif _held_back(facts, evidence, analysis):
-        seen.append(f"{facts.target_primary} lacks WAL of {old}, which has stopped and cannot send it")
+    elif _target_waits_for_wal(facts, evidence, analysis):
+        observations.append(
+            f"{facts.target_primary} lacks WAL of {old}, which has stopped and cannot send it"
+        )
         remedy = commands.cancel_switchover(cluster, old)
     summary = "a switchover is in progress; if it lasts, the target cannot take over"
     # a switchover that is held back has left the cluster without a primary
-    severity = Severity.CRITICAL if _held_back(facts, evidence, analysis) else Severity.WARNING
-    yield Diagnosis("cnpg-switchover-stuck", severity, summary, tuple(seen), remedy)
+    severity = Severity.CRITICAL if _target_waits_for_wal(facts, evidence, analysis) else Severity.WARNING
+    yield Diagnosis("cnpg-switchover-stuck", severity, summary, tuple(observations), remedy)
 
 
-def _held_back(facts: ClusterFacts, evidence: Evidence, analysis: Analysis) -> bool:
+def _target_waits_for_wal(facts: ClusterFacts, evidence: Evidence, analysis: Analysis) -> bool:
     """Whether the target has long been waiting for WAL of the stopped primary, as it does from 1.31 on."""
     old, target = evidence.member(facts.current_primary), facts.target_primary
     stopped = old is not None and old.has_container and isinstance(old.files, Known)
     stays_behind = analysis.standing.get(target) is Standing.BEHIND and target not in analysis.recovering
-    return stopped and stays_behind and _not_promoted(evidence.member(target))
+    return stopped and stays_behind and _is_proven_standby(evidence.member(target))
 
 
-def _not_promoted(target: MemberEvidence | None) -> bool:
+def _is_proven_standby(target: MemberEvidence | None) -> bool:
     """Whether the target is proven to be a standby still, so that it has no commits of its own."""
     return target is not None and isinstance(target.position, Known) and not target.writes
 
 
-def _switches(cluster: ClusterRef, facts: ClusterFacts) -> Iterator[Diagnosis]:
+def _annotation_findings(cluster: ClusterRef, facts: ClusterFacts) -> Iterator[Diagnosis]:
+    """Yield findings about annotations: paused reconciliation, hibernation, and an invalid list of fences."""
     if facts.reconciliation_off:
         yield Diagnosis(
             "cnpg-reconciliation-off",
@@ -170,7 +187,7 @@ def _operator_inactive(evidence: Evidence) -> Iterator[Diagnosis]:
 
 
 def _rewound(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
-    """A restore to an earlier point in time that may have gone unnoticed."""
+    """Yield a finding for each point-in-time restore in the member's history; it may have gone unnoticed."""
     if not isinstance(member.position, Known):
         return
     for fork in rewinds(member.position.value):
@@ -185,20 +202,21 @@ def _rewound(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]
         )
 
 
-_CLAIMS = {
+_PVC_PROBLEMS = {
     ClaimState.PENDING: "is not bound to a volume",
     ClaimState.LOST: "has lost its volume and the data",
     ClaimState.TERMINATING: "is being deleted once no pod uses it",
 }
 
 
-def _claims(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
+def _pvc_findings(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
+    """Yield a finding if the member's PVC is pending, lost or being deleted."""
     if not isinstance(member.claim, Known) or member.claim.value is ClaimState.BOUND:
         return
     yield Diagnosis(
         f"cnpg-claim-{member.claim.value}",
         Severity.WARNING,
-        f"the volume claim of {member.name} {_CLAIMS[member.claim.value]}",
+        f"the volume claim of {member.name} {_PVC_PROBLEMS[member.claim.value]}",
         (f"persistentvolumeclaim {member.name}: {member.claim.value}",),
         f"kubectl describe pvc {member.name} -n {cluster.namespace}",
         member.name,

@@ -37,12 +37,12 @@ def repair(cluster: ClusterRef, ordinal: int | None = None) -> str:
 
 
 def promote(cluster: ClusterRef, ordinal: int | None, *, force: bool = False) -> str:
-    """Make the data of one member that of the cluster."""
+    """Return the command that promotes a member, so that its data becomes the cluster's data."""
     return f"hasteward repair {cluster.flags} --promote {ordinal}{' --force' if force else ''}"
 
 
 def save(cluster: ClusterRef, ordinal: int | None) -> str:
-    """Save the data of one member, whether its server runs or not."""
+    """Return the command that backs up the member `ordinal`, running or not; with None, the cluster."""
     return f"hasteward backup {cluster.flags}" + ("" if ordinal is None else f" -i {ordinal}")
 
 
@@ -107,58 +107,63 @@ def end_sessions(cluster: ClusterRef, member: str, role: str, *, idle: bool) -> 
     # anchored at the end, because "idle in transaction" begins the same
     pattern = rf"^postgres: ([^ ]+: )?{who} [^ ]+ (\[local]|[^ ]+\([0-9]+\))" + (" idle *$" if idle else "")
     script = 'kill $(grep -lszE "$1" /proc/[0-9]*/cmdline | cut -d/ -f3)'
-    return _in_pod(cluster, member, "sh", "-c", script, "sh", pattern)
+    return _exec_command(cluster, member, "sh", "-c", script, "sh", pattern)
 
 
 def list_sessions(cluster: ClusterRef, member: str) -> str:
     """Show the processes of a server that accepts no connection."""
-    return _in_pod(cluster, member, "sh", "-c", TITLES)
+    return _exec_command(cluster, member, "sh", "-c", TITLES)
 
 
-def _in_pod(cluster: ClusterRef, member: str, *argv: str) -> str:
+def _exec_command(cluster: ClusterRef, member: str, *argv: str) -> str:
     return f"kubectl exec -n {cluster.namespace} {member} -c {CONTAINER} -- {shlex.join(argv)}"
 
 
 def patch(cluster: ClusterRef, change: object) -> str:
-    """Change what the Cluster declares."""
+    """Return the command that patches the Cluster: a list is a JSON patch, anything else a merge patch."""
     text = shlex.quote(json.dumps(change, separators=(",", ":")))
     kind = "json" if isinstance(change, list) else "merge"
     return f"kubectl patch {_KIND} {cluster.name} -n {cluster.namespace} --type {kind} -p {text}"
 
 
-def _twice(facts: ClusterFacts | None, field: str) -> str:
+def _doubled_size(facts: ClusterFacts | None, field: str) -> str:
     """Twice the declared size of one kind of volume; "" if none is declared."""
     return doubled(dict(facts.sizes).get(field, "")) if facts is not None else ""
 
 
 def enlarge(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member: str) -> str:
-    """Double the size of one kind of volume for all members; if no size is declared, show the claim."""
-    size = _twice(facts, field)
+    """Return the command that doubles the size of the volume `field` for all members.
+
+    If the Cluster declares no size, the command shows the member's PVC instead.
+    """
+    size = _doubled_size(facts, field)
     if facts is None or not size:
         return f"kubectl describe pvc {member} -n {cluster.namespace}"
     kind, _, name = field.partition(" ")
     if not name:
         return patch(cluster, {"spec": {kind: {"size": size}}})
-    place = [one for one, _ in facts.sizes if one.startswith(f"{kind} ")].index(field)
-    path = f"/spec/{kind}/{place}/storage/size"
+    index = [declared for declared, _ in facts.sizes if declared.startswith(f"{kind} ")].index(field)
+    path = f"/spec/{kind}/{index}/storage/size"
     return patch(cluster, [{"op": "replace", "path": path, "value": size}])
 
 
 def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member: str) -> str:
-    """The same for a volume that is full: the operator then resizes none, even while the server still runs,
-    so the member's claim is changed too.
+    """Return the commands that double a full volume, in the member's PVC and in the Cluster.
+
+    Once a volume is full the operator resizes none, even while the server still runs, so the PVC is patched
+    too.
     """
-    size, declared = _twice(facts, field), enlarge(cluster, facts, field, member)
+    size, patch_cluster = _doubled_size(facts, field), enlarge(cluster, facts, field, member)
     if not size:
-        return declared
+        return patch_cluster
     claim = claim_of(member, field)
     change = json.dumps({"spec": {"resources": {"requests": {"storage": size}}}}, separators=(",", ":"))
-    own = f"kubectl patch pvc {claim} -n {cluster.namespace} --type merge -p {shlex.quote(change)}"
-    return f"{own}\n{declared}"
+    patch_pvc = f"kubectl patch pvc {claim} -n {cluster.namespace} --type merge -p {shlex.quote(change)}"
+    return f"{patch_pvc}\n{patch_cluster}"
 
 
 def repair_for(cluster: ClusterRef, authority: Authority, assessed: Assessment) -> str:
-    """The repair for a member; "" if there is none, or if its data must be checked first."""
+    """Return the command that repairs a member; "" if there is none, or its data must be checked first."""
     if assessed.remediation is Remediation.RELIEF and authority is not Authority.UNDETERMINABLE:
         return repair(cluster, None if authority is Authority.PROVABLE else assessed.ordinal)
     if assessed.remediation not in {Remediation.RESTART, Remediation.REWIND, Remediation.RESEED}:

@@ -48,7 +48,10 @@ _TROUBLES: dict[Trouble, tuple[str, Severity, str]] = {
 
 
 def log_findings(cluster: ClusterRef, member: MemberEvidence, heal: str) -> Iterator[Diagnosis]:
-    """Problems named by its log or files; `heal` is the repair command, "" if there is none."""
+    """Yield a finding for each known problem in the member's log or files.
+
+    `heal` is the repair command, or "" if there is none.
+    """
     for trouble in sorted(member.troubles & _TROUBLES.keys()):
         identifier, severity, summary = _TROUBLES[trouble]
         yield Diagnosis(
@@ -62,7 +65,11 @@ def log_findings(cluster: ClusterRef, member: MemberEvidence, heal: str) -> Iter
 
 
 def _manual_remedy(cluster: ClusterRef, member: MemberEvidence, trouble: Trouble) -> str:
-    """A repair reads files that a plain triage does not, and names the choices if they give no position."""
+    """Return the next command for a problem without a known repair: normally, to show the log.
+
+    If a broken control file or checkpoint leaves the position unknown, a repair is advised. It reads files
+    that a plain triage does not, and lists the choices if they give no position.
+    """
     if trouble in {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT} and not isinstance(member.position, Known):
         return commands.repair(cluster)
     return commands.logs(cluster, member.name)
@@ -71,7 +78,7 @@ def _manual_remedy(cluster: ClusterRef, member: MemberEvidence, trouble: Trouble
 def never_received(
     cluster: ClusterRef, member: MemberEvidence, primary: ServerFacts | None, heal: str
 ) -> Iterator[Diagnosis]:
-    """The standby and the primary run, but it has received no WAL."""
+    """Yield a finding if a standby has received no WAL since it started, although the primary runs."""
     why = never_streamed(member, primary)
     if not why:
         return
@@ -86,7 +93,10 @@ def never_received(
 
 
 def source_lost(cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment) -> Diagnosis:
-    """The designated primary does not stream. An archive without new WAL looks like an idle source."""
+    """Return the finding that a replica cluster's designated primary does not stream from its source.
+
+    With a WAL archive this is only a warning: an archive without new WAL looks like an idle source.
+    """
     name = assessed.member
     effect = "only the WAL archive can feed it" if facts.source_archives else "its data grows stale"
     return Diagnosis(
@@ -100,7 +110,7 @@ def source_lost(cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment) 
 
 
 def not_ready(cluster: ClusterRef, member: MemberEvidence, *, primary: bool) -> Iterator[Diagnosis]:
-    """Its server answers, but a Service sends no clients to a pod that is not ready."""
+    """Yield a finding if a server answers but its pod stays unready, so that Services send it no clients."""
     if not isinstance(member.pod, Known) or not isinstance(member.server, Known):
         return
     pod = member.pod.value
@@ -123,7 +133,7 @@ def not_ready(cluster: ClusterRef, member: MemberEvidence, *, primary: bool) -> 
 def restart_in_vain(
     cluster: ClusterRef, member: MemberEvidence, assessed: Assessment, patience: float
 ) -> Iterator[Diagnosis]:
-    """Another pod has not helped, and its log shows no known reason."""
+    """Yield a finding if a new pod has not helped the member, and its log shows no known reason."""
     useless = restart_useless(member, patience)
     if not useless or not assessed.reason.startswith(useless):
         return
@@ -140,7 +150,7 @@ def restart_in_vain(
 
 
 def conninfo_shadowed(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
-    """A primary_conninfo in postgresql.auto.conf overrides that of the operator."""
+    """Yield a finding if primary_conninfo in postgresql.auto.conf overrides the operator's setting."""
     if not isinstance(member.server, Known) or not member.server.value.shadowed:
         return
     yield Diagnosis(
@@ -154,7 +164,7 @@ def conninfo_shadowed(cluster: ClusterRef, member: MemberEvidence) -> Iterator[D
 
 
 def replay_paused(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
-    """It streams and loses nothing, but its clients read old data."""
+    """Yield a finding if WAL replay is paused: the standby loses nothing, but its clients read old data."""
     if not isinstance(member.server, Known) or not member.server.value.replay_paused:
         return
     server = member.server.value
@@ -171,10 +181,10 @@ def replay_paused(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagn
 def slot_findings(
     cluster: ClusterRef, member: MemberEvidence, primary: ServerFacts | None, heal: str
 ) -> Iterator[Diagnosis]:
-    """Problems of the member's replication slot on the primary."""
+    """Yield a finding if the member's replication slot on the primary has lost its WAL or is inactive."""
     if primary is None:
         return
-    slot = next((one for one in primary.slots if one.name == slot_name(member.name)), None)
+    slot = next((slot for slot in primary.slots if slot.name == slot_name(member.name)), None)
     if slot is None:
         return
     remedy = heal or commands.triage(cluster, "--deep")

@@ -28,13 +28,13 @@ _NOTABLE, _LARGE = 0.1, 0.25
 
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
-    """The WAL archive, replication slots, and volumes with little space."""
+    """Yield findings about failing WAL archiving, slots that retain much WAL, and nearly full volumes."""
     facts, primary = cluster_of(evidence), reference_of(evidence)
     if facts is None or facts.hibernated:
         return
     if primary is not None:
-        yield from _archive(cluster, facts, primary)
-    yield from _slots(cluster, facts, evidence, analysis)
+        yield from _archive_findings(cluster, facts, primary)
+    yield from _slot_findings(cluster, facts, evidence, analysis)
     for member in evidence.members:
         yield from _low_space(cluster, facts, member)
 
@@ -46,7 +46,7 @@ def _low_space(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence)
                 "cnpg-disk-low",
                 Severity.WARNING,
                 f"a volume of {member.name} is nearly full",
-                (f"spec.{volume.field}: {_space(volume)}",),
+                (f"spec.{volume.field}: {_describe_free_space(volume)}",),
                 more_space(cluster, facts, member, volume.field),
                 member.name,
             )
@@ -57,38 +57,45 @@ def _wal_volume(member: MemberEvidence) -> VolumeFacts | None:
     return volumes.get("walStorage") or volumes.get("storage")
 
 
-def _space(volume: VolumeFacts) -> str:
+def _describe_free_space(volume: VolumeFacts) -> str:
     return f"{human(volume.free)} of {human(volume.size)} free"
 
 
-def _archive(cluster: ClusterRef, facts: ClusterFacts, primary: MemberEvidence) -> Iterator[Diagnosis]:
-    """The Cluster's condition changes only with the next attempt, and an attempt may fail once during a
-    switchover. So the server must agree with the condition, or go on failing.
+def _archive_findings(
+    cluster: ClusterRef, facts: ClusterFacts, primary: MemberEvidence
+) -> Iterator[Diagnosis]:
+    """Yield a finding if WAL archiving fails on the primary.
+
+    The Cluster's condition changes only with the next attempt, and an attempt may fail once during a
+    switchover. So if the server answers, the finding is only critical if pg_stat_archiver agrees with the
+    condition or archiving stays stalled.
     """
     server, volume = server_of(primary), _wal_volume(primary)
     archiver = None if server is None else server.archiver
-    seen = [f"condition ContinuousArchiving is False: {facts.archive_error}"] if facts.archive_error else []
+    observations = (
+        [f"condition ContinuousArchiving is False: {facts.archive_error}"] if facts.archive_error else []
+    )
     if server is None:
-        grave = bool(seen)
+        is_critical = bool(observations)
     elif archiver is not None and archiver.waiting:
         lasting = archiver.stalled > (_RETRY_SECONDS if archiver.failing else _HANGS_SECONDS)
-        grave = lasting or (archiver.failing and bool(seen))
-        if grave or seen:
-            seen.append(
+        is_critical = lasting or (archiver.failing and bool(observations))
+        if is_critical or observations:
+            observations.append(
                 f"pg_stat_archiver: {counted(archiver.waiting, 'file')} waiting, none archived for"
                 f" {archiver.stalled:.0f} s{', and the last attempt failed' if archiver.failing else ''}"
             )
     else:
-        grave, seen = False, seen if archiver is not None else []
-    if not seen:
+        is_critical, observations = False, observations if archiver is not None else []
+    if not observations:
         return
     yield Diagnosis(
         "cnpg-archive-failing",
-        Severity.CRITICAL if grave else Severity.WARNING,
+        Severity.CRITICAL if is_critical else Severity.WARNING,
         f"WAL archiving fails: the archive falls behind, and WAL fills the volume of {primary.name}"
-        if grave
+        if is_critical
         else "WAL archiving has failed, and has not been reported as working since",
-        (*seen, *(() if volume is None else (f"its WAL volume: {_space(volume)}",))),
+        (*observations, *(() if volume is None else (f"its WAL volume: {_describe_free_space(volume)}",))),
         commands.logs(cluster, primary.name)
         if isinstance(primary.pod, Known)
         else commands.describe(cluster),
@@ -97,7 +104,7 @@ def _archive(cluster: ClusterRef, facts: ClusterFacts, primary: MemberEvidence) 
 
 
 @dataclass(frozen=True, slots=True)
-class _Retained:
+class _RetainedWal:
     """The WAL that one slot retains on one member."""
 
     member: MemberEvidence
@@ -111,36 +118,44 @@ class _Retained:
         volume = _wal_volume(self.member)
         if Trouble.DISK_FULL in self.member.troubles:
             return self.size >= self.segment_bytes
-        return volume is not None and self._takes(volume.free)
+        return volume is not None and self._retains_at_least(volume.free)
 
     @property
     def severity(self) -> Severity | None:
-        """None if it is no danger. A slot in use may catch up, so it counts less."""
+        """How much the retained WAL endangers the volume; None if it is no danger.
+
+        An active slot may catch up, so it is rated lower.
+        """
         volume = _wal_volume(self.member)
         if self.pressing:
             return Severity.CRITICAL
-        if volume is not None and self._takes(volume.size * _LARGE):
+        if volume is not None and self._retains_at_least(volume.size * _LARGE):
             return Severity.WARNING if self.slot.active else Severity.CRITICAL
-        notable = volume is not None and self._takes(volume.size * _NOTABLE)
+        notable = volume is not None and self._retains_at_least(volume.size * _NOTABLE)
         return Severity.WARNING if notable and not self.slot.active else None
 
-    def _takes(self, size: float) -> bool:
-        """Whether it retains this much, and max_slot_wal_keep_size lets it take the rest of the volume."""
+    def _retains_at_least(self, size: float) -> bool:
+        """Return whether the slot retains at least `size` bytes and could fill the rest of the volume.
+
+        The few segments that any slot retains do not count, nor does a slot that max_slot_wal_keep_size stops
+        in time.
+        """
         volume, allowance = _wal_volume(self.member), self.slot.allowance
         limited = volume is not None and allowance is not None and allowance < volume.free
         return not limited and self.size >= max(size, _USUAL_SEGMENTS * self.segment_bytes)
 
     def __str__(self) -> str:
         volume = _wal_volume(self.member)
-        return f"{self.member.name}: {human(self.size)} retained{f', {_space(volume)}' if volume else ''}"
+        free_space = f", {_describe_free_space(volume)}" if volume else ""
+        return f"{self.member.name}: {human(self.size)} retained{free_space}"
 
 
-def _slots(
+def _slot_findings(
     cluster: ClusterRef, facts: ClusterFacts, evidence: Evidence, analysis: Analysis
 ) -> Iterator[Diagnosis]:
-    """One finding for each slot, with the copies that the operator keeps on the standbys."""
-    by_name: dict[str, list[_Retained]] = {}
-    for member in sorted(evidence.members, key=lambda one: one.name != facts.current_primary):
+    """Yield a finding for each slot whose WAL endangers a volume, counting its copies on the standbys."""
+    by_name: dict[str, list[_RetainedWal]] = {}
+    for member in sorted(evidence.members, key=lambda member: member.name != facts.current_primary):
         server = server_of(member)
         if server is None or server.reached is None:
             continue
@@ -148,32 +163,34 @@ def _slots(
             size = 0 if slot.restart is None else max(0, server.reached - slot.restart)
             if volume := _wal_volume(member):  # a slot may point to WAL that has been removed
                 size = min(size, volume.size - volume.free)
-            by_name.setdefault(slot.name, []).append(_Retained(member, slot, size, server.segment_bytes))
+            by_name.setdefault(slot.name, []).append(_RetainedWal(member, slot, size, server.segment_bytes))
     for original, *copies in by_name.values():
         if stale := _stale_copies(cluster, facts, original, copies):
             yield stale
             continue
         # a copy is never in use and is advanced only now and then, so it counts when space runs out
-        worst = next((one for one in (original, *copies) if one.pressing), original)
+        worst = next((retained for retained in (original, *copies) if retained.pressing), original)
         if worst.severity is None:
             continue
         full = ", whose volume is full" if Trouble.DISK_FULL in worst.member.troubles else ""
-        whose, remedy = _owner(cluster, facts, analysis, original)
+        owner_lines, remedy = _owner_and_remedy(cluster, facts, analysis, original)
         yield Diagnosis(
             "cnpg-slot-fills-volume",
             worst.severity,
             f"slot {worst.slot.name} retains {human(worst.size)} of WAL on {worst.member.name}{full}",
-            (*whose, str(original), *(f"its copy on {copy}" for copy in copies)),
+            (*owner_lines, str(original), *(f"its copy on {copy}" for copy in copies)),
             remedy,
             worst.member.name,
         )
 
 
 def _stale_copies(
-    cluster: ClusterRef, facts: ClusterFacts, original: _Retained, copies: list[_Retained]
+    cluster: ClusterRef, facts: ClusterFacts, original: _RetainedWal, copies: list[_RetainedWal]
 ) -> Diagnosis | None:
-    """The operator makes a dropped slot again, without a position. It neither advances nor drops the copies
-    of such a slot.
+    """Return a finding if a slot retains no WAL on the primary while its copies still do; otherwise None.
+
+    The operator recreates a dropped slot without a position, and neither advances nor drops the copies of
+    such a slot.
     """
     stale = [copy for copy in copies if copy.severity is not None]
     if original.member.name != facts.current_primary or original.slot.restart is not None or not stale:
@@ -189,10 +206,13 @@ def _stale_copies(
     )
 
 
-def _owner(
-    cluster: ClusterRef, facts: ClusterFacts, analysis: Analysis, retained: _Retained
+def _owner_and_remedy(
+    cluster: ClusterRef, facts: ClusterFacts, analysis: Analysis, retained: _RetainedWal
 ) -> tuple[tuple[str, ...], str]:
-    """Whose slot it is, and the remedy. Only a person knows whether a consumer returns."""
+    """Return the lines of evidence that say who owns a slot, and the command to run next.
+
+    A slot that belongs to no member gets no repair: only a person knows whether its consumer will return.
+    """
     slot, where = retained.slot, retained.member.name
     state = f"{slot.kind} slot, {'in use' if slot.active else 'inactive'}"
     for assessed in analysis.assessments:

@@ -19,7 +19,7 @@ class Illegible(Unread):
 
 
 def failed(reading: Reading[object]) -> bool:
-    """Whether the read failed, so that another one may tell more."""
+    """Return whether the read itself failed, so that a retry may yield more."""
     return isinstance(reading, Unread) and not isinstance(reading, Illegible)
 
 
@@ -117,9 +117,9 @@ class Slot:
 
 @dataclass(frozen=True, slots=True)
 class DatabaseSize:
-    """A database and its size on disk (None while it is dropped).
+    """A database and its size on disk, which is None while the database is being dropped.
 
-    `loading` while a restore fills it, `undone` if an undo replaced it.
+    `loading` is set while a restore fills the database, `undone` if an undo has replaced it.
     """
 
     name: str
@@ -219,9 +219,10 @@ class ControlFacts:
 
 @dataclass(frozen=True, slots=True)
 class FileFacts:
-    """A stopped member by its files. `position` is the end of its *valid* WAL, not its checkpoint.
+    """The state of a stopped member, read from its files.
 
-    `free` are the free bytes on the volumes of data and WAL, None if unknown.
+    `position` is the end of its *valid* WAL, not its checkpoint. `free` holds the free bytes on the data
+    volume and on the WAL volume; None if unknown.
     """
 
     control: ControlFacts
@@ -268,7 +269,7 @@ class Trouble(StrEnum):
 
 
 class ClaimState(StrEnum):
-    """The state of a member's volume claim."""
+    """The state of a member's PVC."""
 
     BOUND = "bound"
     PENDING = "pending"
@@ -379,7 +380,7 @@ class MemberEvidence:
     seeding: str = ""
     #: whether it replays WAL from an archive, without a WAL receiver
     advancing: bool = False
-    #: the pod that is to seed it, if the scheduler finds no node for that
+    #: the pod that should seed the member's volume, if that pod cannot be scheduled
     unplaced_job: str = ""
     #: the line of its log that says why it is down or does not stream, without values; "" if none does
     last_error: str = ""
@@ -392,7 +393,7 @@ class MemberEvidence:
 
     @property
     def position(self) -> Reading[Position]:
-        """Where the WAL ends, from the server; from the files only if it does not answer."""
+        """The end of the member's WAL, as its server reports it, or else as its files show it."""
         match self.server:
             case Known(server, source):
                 if server.position is None:
@@ -407,24 +408,24 @@ class MemberEvidence:
                 return self.files
 
     def against(self, other: str) -> Comparison | None:
-        """The comparison of its WAL with that of `other`, if there is one."""
-        return next((found for found in self.comparisons if found.to == other), None)
+        """Return the comparison of this member's WAL with the WAL of member `other`, or None."""
+        return next((comparison for comparison in self.comparisons if comparison.to == other), None)
 
     @property
     def has_container(self) -> bool:
-        """Whether its container is known to run, with or without a server."""
+        """Whether the member's container is known to run, with or without a server in it."""
         return isinstance(self.pod, Known) and self.pod.value.container is ContainerState.RUNNING
 
     @property
     def system_id(self) -> str:
-        """Its system identifier, "" if unknown."""
+        """The member's system identifier, from its server or else its control file; "" if unknown."""
         if isinstance(self.server, Known):
             return self.server.value.system_id
         return self.files.value.control.system_id if isinstance(self.files, Known) else ""
 
     @property
     def writes(self) -> bool:
-        """Whether it writes its own WAL, now or when it last ran."""
+        """Whether the member writes its own WAL as a primary, or did so when it last ran."""
         if isinstance(self.server, Known):
             return not self.server.value.in_recovery
         return isinstance(self.files, Known) and self.files.value.control.was_writing
@@ -440,5 +441,5 @@ class Evidence:
     detached: tuple[str, ...] = ()
 
     def member(self, name: str) -> MemberEvidence | None:
-        """The member called `name`."""
+        """Return the member called `name`, or None."""
         return next((member for member in self.members if member.name == name), None)

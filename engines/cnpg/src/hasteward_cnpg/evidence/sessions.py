@@ -5,16 +5,18 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-_COUNTED = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
+_STANDBY_COUNT = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
 #: with these, a commit does not wait for standbys
 _LOCAL_COMMIT = frozenset({"off", "local"})
 
 
 @dataclass(frozen=True, slots=True)
 class Connections:
-    """Client sessions of a server. `limit` is max_connections, `reserved` the part for superusers and
-    privileged roles. `holder` is the role with the most sessions: `held`, of which `idle` are idle. `limit`
-    is 0 if the server accepted no connection to query it.
+    """The client sessions of a server.
+
+    `limit` is max_connections, or 0 if the server accepted no connection to query it. `reserved` connections
+    are for superusers and privileged roles. `holder` is the role with the most sessions: it has `held`
+    sessions, of which `idle` are idle.
     """
 
     limit: int
@@ -45,10 +47,10 @@ class Synchronous:
 
     @property
     def needed(self) -> int:
-        """The number of standbys that must confirm a commit."""
+        """The number of standbys that must confirm a commit: 2 for ``ANY 2 (a, b, c)``, 1 for ``a, b``."""
         if not self.names.strip():
             return 0
-        counted = _COUNTED.match(self.names)
+        counted = _STANDBY_COUNT.match(self.names)
         return int(counted[1]) if counted else 1
 
     @property

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 class VolumeFacts:
     """A volume, by the `field` of the Cluster's spec that declares it; `size` and `free` are bytes.
 
-    `fault` says why it takes no writes whatever is free; "" if nothing shows that.
+    `fault` says why the volume rejects writes regardless of free space; "" if no such fault is known.
     """
 
     field: str

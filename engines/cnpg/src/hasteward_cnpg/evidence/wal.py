@@ -18,9 +18,11 @@ class WalSlot:
 
 @dataclass(frozen=True, slots=True)
 class WalFacts:
-    """`unarchived` are the segments that archive_command has not saved yet. `special` are files that change
-    how the server starts (``backup_label``, ``standby.signal``, ``recovery.signal``). `keep` is wal_keep_size
-    in MB, None if the server does not run.
+    """The WAL segments on a member's volume, and what retains them.
+
+    `unarchived` are the segments that archive_command has not saved yet. `special` are files that change how
+    the server starts (``backup_label``, ``standby.signal``, ``recovery.signal``). `keep` is wal_keep_size in
+    MB, None if the server does not run.
     """
 
     segments: tuple[str, ...]

@@ -10,7 +10,10 @@ _SKEW_SECONDS = 60.0
 
 
 def age_of(moment: Any, now: datetime | None) -> float | None:
-    """Seconds since a timestamp in RFC 3339; None if it is missing, invalid or in the future."""
+    """Return the seconds since an RFC 3339 timestamp; None if it is missing or invalid, or `now` is None.
+
+    Clocks differ, so a timestamp less than a minute in the future has age 0. A later timestamp gives None.
+    """
     try:
         then = datetime.fromisoformat(str(moment))
     except ValueError:
