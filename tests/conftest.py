@@ -19,6 +19,20 @@ from hypothesis import HealthCheck, settings
 
 ROOT = Path(__file__).parents[1]
 MARKS_OF_A_FILE = re.compile(r"^pytestmark = (\[\n.*?^\]|.*?$)", re.MULTILINE | re.DOTALL)
+#: The tests of these folders share their servers with the tests of their subfolders.
+SERVER_GROUPS = {
+    ROOT / "tests/console",
+    ROOT / "tests/core/builtin/operator",
+    ROOT / "tests/core/builtin/operator/claims",
+    ROOT / "tests/core/cli",
+    ROOT / "tests/core/kit",
+    ROOT / "tests/engines/cnpg",
+    ROOT / "tests/engines/galera",
+    ROOT / "tests/engines/sql/mysql",
+    ROOT / "tests/engines/sql/postgresql",
+    ROOT / "tests/engines/standalone",
+    ROOT / "tests/engines/vault",
+}
 
 # no test depends on the speed of the machine
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -143,8 +157,16 @@ def starts_servers(file: Path) -> bool:
 
 @cache
 def group_of(file: Path) -> str:
-    """The files of a folder that start servers are one group, so that shared servers start once."""
-    return str(file.parent if starts_servers(file) else file)
+    """Return the name of the group of files that run on one worker, so that shared servers start once.
+
+    A file that starts servers belongs to the nearest of `SERVER_GROUPS` above it, or else to its own folder.
+    """
+    if not starts_servers(file):
+        return str(file)
+    for folder in file.parents:
+        if folder in SERVER_GROUPS:
+            return str(folder)
+    return str(file.parent)
 
 
 @pytest.hookimpl(optionalhook=True)

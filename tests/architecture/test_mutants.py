@@ -31,24 +31,20 @@ MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-
 #: The tests of core's modules, in tests/core. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
 TESTS = {
     "domain.*": ["domain"],
-    "streams.proof": ["streams/test_proof.py", "streams/test_parts.py", "streams/test_divided.py"],
+    "streams.proof": ["streams/test_proof.py", "streams/test_parts.py", "streams/test_appendix.py"],
     "streams.wrapper": ["streams/test_argv.py"],
-    "builtin.prune.rules": [
+    "builtin.prune.*": [
         "builtin/prune/test_rules.py",
         "builtin/prune/test_histories.py",
         "builtin/prune/test_spared.py",
     ],
     "builtin.copy.rules": ["builtin/copy/test_rules.py", "builtin/copy/test_records.py"],
     "builtin.fleet.rules": ["builtin/fleet/test_rules.py", "builtin/fleet/test_facts.py"],
-    "builtin.operator.policies.rules": ["builtin/policies/test_rules.py"],
     "builtin.operator.policies.promised": [
-        "builtin/policies/test_promise.py",
-        "builtin/policies/test_rules.py",
+        "scheduling/test_promise.py",
+        "builtin/operator/policies/test_rules.py",
     ],
-    "scheduling.census": ["builtin/policies/test_census.py"],
-    "scheduling.promise": ["builtin/policies/test_promise.py"],
-    "scheduling.schedule": ["builtin/policies/test_schedule.py"],
-    "scheduling.verdict": ["builtin/status/test_verdict.py", "builtin/status/test_reasons.py"],
+    "scheduling.verdict": ["scheduling/test_attention.py", "scheduling/test_attention_reasons.py"],
 }
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {
@@ -219,7 +215,7 @@ def test_every_mutant_that_decides_whose_data_is_newest_is_noticed_or_justified(
 def test_most_other_mutants_of_an_engine_are_noticed(tmp_path: Path, engine: str) -> None:
     files = sorted({*ENGINES[engine]} - {*deciding(engine)})
     # the other tests of standalone run restic
-    tests = ["test_files_patterns.py", "test_files_plan.py"] if engine == "standalone" else [""]
+    tests = ["plan"] if engine == "standalone" else [""]
     workshop(
         tmp_path,
         files,

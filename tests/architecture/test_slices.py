@@ -15,8 +15,8 @@ from slices import STARTS, slice_of
     [
         ("architecture/test_mutants.py", 28),
         ("console/test_browser.py", 1),
-        ("engines/cnpg/test_round_trip.py", 10),
-        ("engines/cnpg/test_space.py", 11),
+        ("engines/cnpg/on_lab/test_stopping.py", 10),
+        ("engines/cnpg/on_lab/test_walks.py", 11),
         ("unheard_of/test_new.py", 27),
     ],
 )

@@ -12,9 +12,10 @@ from typing import Any
 
 import pytest
 import yaml
-from console_routes import routes
 
 from hasteward.cli.main import main
+
+from tests.compatibility.console_routes import routes
 
 HERE = Path(__file__).parent
 RECORDS = {

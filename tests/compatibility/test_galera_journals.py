@@ -12,13 +12,14 @@ import lzma
 from pathlib import Path
 from typing import get_type_hints
 
-import galera_busy
 import pytest
-from galera_heal import WithADump
 from pydantic import TypeAdapter
 
 from hasteward import Refused, RepairRequest
 from hasteward.testing import EngineConformance
+
+from tests.engines.galera.support import galera_busy
+from tests.engines.galera.support.galera_heal import WithADump
 
 REQUESTS = {
     "job fails": RepairRequest(promote=1, force=True),

@@ -15,7 +15,8 @@ from typing import Any
 
 import pytest
 from own_machine import NOBODY, Machine
-from released_files import unpack
+
+from tests.compatibility.released_files import unpack
 
 pytestmark = pytest.mark.wide
 

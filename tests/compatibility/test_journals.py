@@ -13,17 +13,16 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-import heal_kit
-import promote_kit
 import pytest
-import space_kit
-import vault_kit
 from pydantic import TypeAdapter
 
 from hasteward import Refused, RepairRequest
 from hasteward.plugins import Engine
 from hasteward.testing import EngineConformance, Picture, World
 from hasteward_vault.plugin import plugin as vault
+
+from tests.engines.cnpg.support import heal_kit, promote_kit, space_kit
+from tests.engines.vault.support import vault_kit
 
 pytestmark = pytest.mark.no_cover
 

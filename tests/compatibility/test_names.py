@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from public_names import described
+
+from tests.compatibility.public_names import described
 
 RECORDS = {
     "c10b297": "names.txt",

@@ -18,8 +18,9 @@ from typing import Any
 import pytest
 from own_machine import Machine
 from real_restic import PASSWORD, write_repository
-from released_files import unpack
 from toy_cli import CLUSTER
+
+from tests.compatibility.released_files import unpack
 
 pytestmark = pytest.mark.wide
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from prune_histories import kept
+from tests.compatibility.prune_histories import kept
 
 
 def test_a_prune_keeps_all_that_985aa077_keeps() -> None:

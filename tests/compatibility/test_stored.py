@@ -17,7 +17,6 @@ from typing import Any
 
 import pytest
 from fast_operator import FastOperator
-from released_files import unpack
 from toy_cli import Cli
 
 from hasteward.builtin.operator.policies.kinds import BACKUPS, RESTORES
@@ -26,6 +25,8 @@ from hasteward.cli.main import main
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
+
+from tests.compatibility.released_files import unpack
 
 HERE = Path(__file__).parent
 since_4866807c = pytest.mark.parametrize("release", ["4866807c", "985aa077"])

@@ -15,7 +15,6 @@ from typing import get_args
 
 import pytest
 from office import PASSWORD, Office
-from wire_fields import ALWAYS_SENT, REQUIRED, fields_of
 
 from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution
@@ -33,6 +32,8 @@ from hasteward.domain.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.selection import Selection
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+
+from tests.compatibility.wire_fields import ALWAYS_SENT, REQUIRED, fields_of
 
 ROOT = Path(__file__).parents[2]
 RECORDS: dict[str, dict[str, dict[str, str]]] = {

@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 import yaml
 from local_servers import free_port
-from running_console import OPERATE, Console, kubectl, started, tokens, without_settings
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.postgres.archived import archived_lab
+
+from tests.console.support.running_console import OPERATE, Console, kubectl, started, tokens, without_settings
 
 pytestmark = [
     pytest.mark.wide,

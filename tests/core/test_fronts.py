@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 from office import PASSWORD, Office, until
-from running_console import started, tokens
 
 from hasteward import ClusterRef, FoundCluster, HostRef
 from hasteward.app import front
@@ -27,6 +26,8 @@ from hasteward.cli.summary import VARIABLE
 from hasteward.ports.kubernetes import SECRETS
 from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward.testing import FakeKubernetes
+
+from tests.console.support.running_console import started, tokens
 
 pytestmark = [pytest.mark.wide, pytest.mark.servers]
 SHOP = ClusterRef("standalone", "office", "shop")

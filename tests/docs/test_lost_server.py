@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 from own_machine import NOBODY, Machine
 from pages import Step, steps, untrue
-from released_files import unpack
 
 from hasteward_lab.repository import write_repository
+
+from tests.compatibility.released_files import unpack
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 

@@ -11,16 +11,17 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import postgres_kit
 import pytest
-import standalone_kit
 from local_servers import free_port
-from mysql_kit import TOOLS, MySQL, needs_mysql
 from pages import steps, typed_in, untrue
 
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
 from hasteward_lab.programs import openbao_bin
+
+from tests.engines.sql.mysql.support.mysql_kit import TOOLS, MySQL, needs_mysql
+from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import postgres_kit
 import pytest
-import standalone_kit
+
+from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.standalone.support import standalone_kit
 
 CONTENT = Path(__file__).parent / "sql" / "mysql" / "content.sql"
 

@@ -17,7 +17,6 @@ import requests
 from fast_operator import FastOperator
 from local_servers import free_port
 from receivers import Mailbox
-from running_console import started, tokens
 
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
@@ -32,6 +31,7 @@ from hasteward_console.processes import Answer, Processes, Words
 from hasteward_console.published import Published
 
 from .host import Host
+from tests.console.support.running_console import started, tokens
 
 Said = dict[str, set[str]]
 

@@ -12,11 +12,12 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-import postgres_kit
 from earlier import EarlierClock
 from receivers import Mailbox
 
 from hasteward_lab.repository import write_repository
+
+from tests.engines.sql.postgresql.support import postgres_kit
 
 PASSWORD = "canary-of-the-repository"
 _RENTED = r"""

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 from fast_operator import FastOperator, Fate
 from receivers import Mailbox
-from running_console import started, tokens
 
 from hasteward.app.summary import parse
 
 from . import fronts, obstacles
 from .host import Host
+from tests.console.support.running_console import started, tokens
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.usefixtures("clean_environment")]
 

@@ -6,13 +6,13 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import postgres_kit
 import pytest
-import standalone_kit
-from binlog_kit import LOGGING
 from local_servers import free_port
 
 from .targets import Directory, MariaDB, PostgreSQL, Target
+from tests.engines.sql.mysql.support.binlog_kit import LOGGING
+from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.standalone.support import standalone_kit
 
 
 @pytest.fixture(scope="package")

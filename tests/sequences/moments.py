@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from binlog_kit import moment
-
 from . import moves
 from .game import Game
 from .model import Command
+from tests.engines.sql.mysql.support.binlog_kit import moment
 
 
 def note_moment(game: Game) -> None:

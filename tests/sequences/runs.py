@@ -19,7 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from standalone_kit import running, told
+from tests.engines.standalone.support.standalone_kit import running, told
 
 PROGRAM = os.environ.get("SEQUENCE_PROGRAM") or str(Path(sys.executable).with_name("hasteward"))
 

@@ -17,10 +17,9 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-import postgres_kit
-import standalone_kit
-
 from . import application
+from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.standalone.support import standalone_kit
 
 #: The large tables, with their bytes. `letters` exceeds a pipe, so a dump that nobody reads stops within it.
 PADDING = {"letters": 200_000, "added_bulk": 3_000_000}

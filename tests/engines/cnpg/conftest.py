@@ -6,9 +6,10 @@ import copy
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import cnpg_kit as kit
 import pytest
-from cnpg_kit import LocalKubernetes, Server, Stored
+
+from tests.engines.cnpg.support import cnpg_kit as kit
+from tests.engines.cnpg.support.cnpg_kit import LocalKubernetes, Server, Stored
 
 CONTENT = Path(__file__).parents[1] / "sql" / "postgresql" / "content.sql"
 

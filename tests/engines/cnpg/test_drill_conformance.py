@@ -5,10 +5,8 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator, Sequence
 
-import cnpg_kit as kit
 import pytest
 import sweeps
-from cnpg_kit import Server
 from scratch_pods import ScratchPods
 
 from hasteward.kit.streaming import stream_mark
@@ -18,6 +16,9 @@ from hasteward.testing import HEALTHY, FakeKubernetes, Result, World
 from hasteward.testing.conformance import DrillConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
+
+from tests.engines.cnpg.support import cnpg_kit as kit
+from tests.engines.cnpg.support.cnpg_kit import Server
 
 pytestmark = pytest.mark.wide
 

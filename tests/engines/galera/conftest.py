@@ -9,14 +9,15 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-import galera_kit as kit
-import galera_real as real
 import pytest
-from galera_kit import Stage
-from galera_site import Site
 from local_servers import mariadb_11_8
 
 from hasteward_lab.mariadb import hand
+
+from tests.engines.galera.support import galera_kit as kit
+from tests.engines.galera.support import galera_real as real
+from tests.engines.galera.support.galera_kit import Stage
+from tests.engines.galera.support.galera_site import Site
 
 
 @pytest.fixture

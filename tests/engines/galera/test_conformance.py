@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 import sweeps
-from galera_kit import CLUSTER, World, gvwstate, node
-from galera_sql import Database, Schema, tables_alone
 
 from hasteward import testing
 from hasteward.domain.errors import Refused
@@ -20,6 +18,9 @@ from hasteward.testing.conformance import (
 from hasteward.testing.conformance.base import kills
 from hasteward.testing.faults import Killed, KillNth
 from hasteward_galera.plugin import plugin
+
+from tests.engines.galera.support.galera_kit import CLUSTER, World, gvwstate, node
+from tests.engines.galera.support.galera_sql import Database, Schema, tables_alone
 
 
 def _split(world: World) -> None:

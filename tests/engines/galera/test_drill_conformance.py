@@ -6,14 +6,15 @@ from collections.abc import Sequence
 
 import pytest
 import sweeps
-import test_conformance as galera
-from galera_sql import Database
 
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing import HEALTHY, Program, Result, World
 from hasteward.testing.conformance import DrillConformance
 from hasteward_galera.plugin import plugin
+
+from tests.engines.galera import test_conformance as galera
+from tests.engines.galera.support.galera_sql import Database
 
 
 class ScratchServers:

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from galera_kit import CLUSTER, ENGINE, Stage, World, granted
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
@@ -17,6 +16,8 @@ from hasteward.ports.context import Depth
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts.shell import status_argv
 from hasteward_galera.plugin import plugin
+
+from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, Stage, World, granted
 
 
 def used(stage: Stage, depth: Depth) -> set[tuple[str, str]]:

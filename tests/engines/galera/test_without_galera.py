@@ -10,9 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from galera_kit import CLUSTER, Stage, World
-from galera_site import run_remedy
-from running_console import published_page
 
 from hasteward import Known, Refused
 from hasteward_galera.analyse.replication import named_primary
@@ -21,6 +18,10 @@ from hasteward_galera.plugin import plugin
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.kubelet.servers import COMMANDS
 from hasteward_lab.lab import Lab, LabError
+
+from tests.console.support.running_console import published_page
+from tests.engines.galera.support.galera_kit import CLUSTER, Stage, World
+from tests.engines.galera.support.galera_site import run_remedy
 
 REPLICATION = {"replicas": 2, "replication": {"enabled": True}}
 SWITCHING = {"type": "PrimarySwitched", "status": "False"}

@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
-from death_kit import GOOD, SPOILT
-from postgres_kit import Postgres
+
+from tests.engines.sql.mysql.support.death_kit import GOOD, SPOILT
+from tests.engines.sql.postgresql.support.postgres_kit import Postgres
+from tests.engines.standalone.support import standalone_kit
 
 LEFT = Path(__file__).parents[2] / "compatibility" / "leftovers"
 FILES = json.loads((LEFT / "files.json").read_text())

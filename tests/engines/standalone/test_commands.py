@@ -11,11 +11,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 import sweeps
 
 from hasteward_lab import canaries
 from hasteward_lab.conformance import Hasteward, cheap_repository
+
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 

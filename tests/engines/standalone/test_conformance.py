@@ -13,7 +13,6 @@ from types import MappingProxyType
 from typing import Any
 
 import pytest
-import standalone_kit
 import sweeps
 from scratch_pods import ScratchPods
 
@@ -33,6 +32,8 @@ from hasteward.testing.conformance import (
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.world import World
 from hasteward_standalone.plugin import plugin
+
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = pytest.mark.no_cover
 

@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from files_kit import *  # noqa: F403  fixtures
-from files_kit import texts, write
 from real_restic import PASSWORD
+
+from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
+from tests.engines.standalone.support.files_kit import texts, write
 
 pytestmark = [pytest.mark.wide, pytest.mark.timeout(600)]
 

@@ -9,11 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from files_kit import *  # noqa: F403  fixtures
-from files_kit import texts, write
 from ls_kit import bring_back, ls, named
 
 from hasteward import InvalidInput
+
+from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
+from tests.engines.standalone.support.files_kit import texts, write
 
 wide = pytest.mark.wide
 ODD = [

@@ -25,21 +25,8 @@ import sweeps
 from bson import json_util
 from local_servers import free_port, make_certificate
 from ls_kit import ls
-from mongo_kit import PREFIX, PROGRAMS, Mongo, connected, mongod, needs_mongo, replica_set
 from pymongo import WriteConcern
 from pymongo.errors import WTimeoutError
-from standalone_kit import (
-    CLUSTER,
-    PASSWORD,
-    Death,
-    DyingHost,
-    Steward,
-    Watched,
-    check_shared_server,
-    engine,
-    local,
-)
-from standalone_kit import running as processes
 
 from hasteward import (
     DependencyError,
@@ -62,6 +49,28 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_standalone.collect.checks import checks
 from hasteward_standalone.collect.mongo.archive import Reader, Writer
 from hasteward_standalone.drill.mongo_inventory import ArchiveInventory, Changes
+
+from tests.engines.standalone.support.mongo_kit import (
+    PREFIX,
+    PROGRAMS,
+    Mongo,
+    connected,
+    mongod,
+    needs_mongo,
+    replica_set,
+)
+from tests.engines.standalone.support.standalone_kit import (
+    CLUSTER,
+    PASSWORD,
+    Death,
+    DyingHost,
+    Steward,
+    Watched,
+    check_shared_server,
+    engine,
+    local,
+)
+from tests.engines.standalone.support.standalone_kit import running as processes
 
 pytestmark = [needs_mongo, pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
 

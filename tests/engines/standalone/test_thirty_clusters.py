@@ -11,12 +11,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 from local_servers import free_port
 from office import PASSWORD, Office, until
 from receivers import mailbox  # noqa: F401  a fixture
 from ssh_server import needs_ssh, sshd
-from test_containers import NAME, plain, podman, run_options
+
+from tests.engines.standalone.collect.test_containers import NAME, plain, podman, run_options
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(1200), needs_ssh]
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-import vault_kit as kit
-import vault_real as real
-from vault_kit import Stage
-from vault_real import Bao
 
 from hasteward_lab.lab import Lab
+
+from tests.engines.vault.support import vault_kit as kit
+from tests.engines.vault.support import vault_real as real
+from tests.engines.vault.support.vault_kit import Stage
+from tests.engines.vault.support.vault_real import Bao
 
 
 @pytest.fixture

@@ -6,7 +6,6 @@ from types import MappingProxyType
 
 import pytest
 import sweeps
-from vault_kit import CLUSTER, World, archive
 
 from hasteward import testing
 from hasteward.domain.repair import RepairRequest
@@ -14,6 +13,8 @@ from hasteward.testing import HEALTHY, EngineConformance
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.conformance.sequence import SequenceConformance
 from hasteward_vault.plugin import plugin
+
+from tests.engines.vault.support.vault_kit import CLUSTER, World, archive
 
 
 def _stale_leader(world: World) -> None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from vault_kit import CLUSTER, Stage, World
 
 from hasteward import SECRETS, Verdict, testing
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
 from hasteward_vault.plugin import plugin
+
+from tests.engines.vault.support.vault_kit import CLUSTER, Stage, World
 
 
 class TestVault(ChecksConformance, DiscoverConformance):

@@ -7,8 +7,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 import pytest
-import vault_kit
-from vault_files import bolt
 
 from hasteward import testing
 from hasteward.ports.drill import DrillOptions
@@ -18,6 +16,9 @@ from hasteward.testing.conformance import DrillConformance
 from hasteward_vault.facts.archive import Archive, ArchiveError
 from hasteward_vault.facts.entries import encoded
 from hasteward_vault.plugin import plugin
+
+from tests.engines.vault.support import vault_kit
+from tests.engines.vault.support.vault_files import bolt
 
 ENTRIES = {f"core/{number}".encode(): b"sealed" * number for number in range(1, 20)}
 

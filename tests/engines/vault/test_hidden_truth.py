@@ -13,7 +13,6 @@ import pytest
 import sweeps
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from vault_kit import CLUSTER
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
@@ -37,6 +36,8 @@ from hasteward_vault.evidence import (
     Watched,
 )
 from hasteward_vault.plan import Kind, repair_plan
+
+from tests.engines.vault.support.vault_kit import CLUSTER
 
 
 @dataclass(frozen=True)

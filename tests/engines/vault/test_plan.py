@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from vault_evidence import FAILED, claimant, member, peer, pod, seen, server
-from vault_kit import CLUSTER
 
 from hasteward import Branch, Known, Refused, Remediation, Target
 from hasteward_vault.analyse import analyse
 from hasteward_vault.evidence import Evidence, MemberEvidence, RaftLog
 from hasteward_vault.plan import repair_plan
+
+from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
+from tests.engines.vault.support.vault_kit import CLUSTER
 
 WELL = seen(claimant(0, peer(0, leader=True), peer(1), peer(2)), server(1), server(2))
 TRIAGE = f"hasteward triage {CLUSTER.flags}"

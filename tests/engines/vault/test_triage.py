@@ -11,11 +11,11 @@ from hasteward_vault.facts.answers import host_of
 from hasteward_vault.plugin import plugin
 
 if TYPE_CHECKING:
-    from vault_kit import Stage, World
+    from tests.engines.vault.support.vault_kit import Stage, World
 else:
-    from vault_kit import Stage, World
+    from tests.engines.vault.support.vault_kit import Stage, World
 
-from vault_kit import CLUSTER, TOKEN
+from tests.engines.vault.support.vault_kit import CLUSTER, TOKEN
 
 
 def triage(world: World) -> TriageReport:

@@ -6,10 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-import galera_kit
-import heal_kit
 import pytest
-import vault_kit
 
 from hasteward.builtin.triage.merging import merge_clauses
 from hasteward.builtin.triage.request import data_of
@@ -20,6 +17,10 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.report import Assessment, Authority, Diagnosis, Health, Severity, TriageReport
 from hasteward_cnpg.plugin import plugin as cnpg
 from hasteward_vault.plugin import plugin as vault
+
+from tests.engines.cnpg.support import heal_kit
+from tests.engines.galera.support import galera_kit
+from tests.engines.vault.support import vault_kit
 
 REPAIR = "hasteward repair -c db"
 LOGS = "kubectl logs db-0"

@@ -6,21 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from evidence_kit import UP
-from wal_evidence import (
-    DIFFERENT,
-    FAILED,
-    FORMER,
-    NOTHING,
-    PRIMARY,
-    RECYCLED,
-    compared,
-    down,
-    seen,
-    standby,
-    stopped,
-    writer,
-)
 
 from hasteward import Authority, Branch, Known, Unread
 from hasteward_cnpg.analyse.authority import (
@@ -34,6 +19,22 @@ from hasteward_cnpg.analyse.authority import (
 )
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Standby, Tally, Trouble
 from hasteward_cnpg.facts.lineage import Order, Relation
+
+from tests.engines.cnpg.support.evidence_kit import UP
+from tests.engines.cnpg.support.wal_evidence import (
+    DIFFERENT,
+    FAILED,
+    FORMER,
+    NOTHING,
+    PRIMARY,
+    RECYCLED,
+    compared,
+    down,
+    seen,
+    standby,
+    stopped,
+    writer,
+)
 
 PROVEN = "the Cluster names pg-1, and no other member has a commit that it lacks"
 BEHIND = stopped("pg-2", 0x70, 0x50)

@@ -6,7 +6,12 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from wal_evidence import (
+
+from hasteward_cnpg.analyse.authority import judge
+from hasteward_cnpg.analyse.promotion import better_candidate, highest_timeline, not_promotable, rewind_point
+from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
+
+from tests.engines.cnpg.support.wal_evidence import (
     DIFFERENT,
     FAILED,
     FORMER,
@@ -19,10 +24,6 @@ from wal_evidence import (
     stopped,
     writer,
 )
-
-from hasteward_cnpg.analyse.authority import judge
-from hasteward_cnpg.analyse.promotion import better_candidate, highest_timeline, not_promotable, rewind_point
-from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
 
 REPLICA = standby("pg-3", 0x70, 0x50)
 DIVERGED = compared(FORMER, 0x50, own=1, lacks=2)

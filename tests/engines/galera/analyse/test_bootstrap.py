@@ -6,19 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from galera_evidence import (
-    damaged,
-    empty,
-    files,
-    innodb,
-    member,
-    recovering,
-    seen,
-    serving,
-    stopped,
-    unfinished,
-    unjoined,
-)
 
 from hasteward import Remediation, Target
 from hasteward_galera.analyse.bootstrap import (
@@ -32,6 +19,20 @@ from hasteward_galera.analyse.bootstrap import (
 )
 from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import MemberEvidence, OperatorState, Position
+
+from tests.engines.galera.support.galera_evidence import (
+    damaged,
+    empty,
+    files,
+    innodb,
+    member,
+    recovering,
+    seen,
+    serving,
+    stopped,
+    unfinished,
+    unjoined,
+)
 
 TEN = Position("U", 10)
 STAIRS = seen(stopped(0, 8), stopped(1, 9), stopped(2, 10))

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from galera_evidence import FAILED, NO_SOCKET, NOTHING, member, pod, seen, serving, view, waiting
 
 from hasteward_galera.analyse.components import (
     Component,
@@ -16,6 +15,18 @@ from hasteward_galera.analyse.components import (
     unasked,
 )
 from hasteward_galera.evidence import MemberEvidence
+
+from tests.engines.galera.support.galera_evidence import (
+    FAILED,
+    NO_SOCKET,
+    NOTHING,
+    member,
+    pod,
+    seen,
+    serving,
+    view,
+    waiting,
+)
 
 
 def test_servers_are_grouped_by_their_view_and_the_largest_group_comes_first() -> None:

@@ -6,13 +6,24 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from galera_evidence import FAILED, NOTHING, member, pod, recovering, seen, serving, stopped, waiting
 
 from hasteward import Known
 from hasteward_galera.analyse.hazard import can_halt, hazard_of, unread_flags
 from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import Evidence, OperatorState, SetFacts
 from hasteward_galera.resources import ZERO
+
+from tests.engines.galera.support.galera_evidence import (
+    FAILED,
+    NOTHING,
+    member,
+    pod,
+    recovering,
+    seen,
+    serving,
+    stopped,
+    waiting,
+)
 
 STALE_FLAG = (stopped(0, 9, safe=True), stopped(1, 10))
 READ, UNREAD = (stopped(0, 9), stopped(1, 10)), (member(0), member(1))

@@ -6,19 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from galera_evidence import (
-    NOTHING,
-    damaged,
-    empty,
-    files,
-    member,
-    pod,
-    recovering,
-    seen,
-    serving,
-    stopped,
-    waiting,
-)
 
 from hasteward import Authority
 from hasteward_galera.analyse.hazard import wrong_start
@@ -36,6 +23,20 @@ from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import Evidence, LastStop, MemberEvidence, OperatorState, Position
 from hasteward_galera.resources import ZERO
+
+from tests.engines.galera.support.galera_evidence import (
+    NOTHING,
+    damaged,
+    empty,
+    files,
+    member,
+    pod,
+    recovering,
+    seen,
+    serving,
+    stopped,
+    waiting,
+)
 
 LAST = waiting(0, 10, "a", safe=True)
 RENUMBERED = serving(0, 1, "A", "V")

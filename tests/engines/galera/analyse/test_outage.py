@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from galera_evidence import NOTHING, damaged, member, pod, recovering, seen, serving, stopped, waiting
 
 from hasteward import Known
 from hasteward_galera.analyse import analyse
@@ -23,6 +22,18 @@ from hasteward_galera.evidence import (
     RecoveryJob,
 )
 from hasteward_galera.resources import ZERO
+
+from tests.engines.galera.support.galera_evidence import (
+    NOTHING,
+    damaged,
+    member,
+    pod,
+    recovering,
+    seen,
+    serving,
+    stopped,
+    waiting,
+)
 
 DOWN = stopped(0, 10)
 NOTED = {"db-0": OperatorState("U", -1)}

@@ -3,18 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from galera_evidence import (
-    NOTHING,
-    empty,
-    files,
-    innodb,
-    member,
-    serving,
-    stopped,
-    unfinished,
-    unjoined,
-    view,
-)
 
 from hasteward import Known, Unread
 from hasteward_galera.analyse.standing import (
@@ -28,6 +16,19 @@ from hasteward_galera.analyse.standing import (
 )
 from hasteward_galera.evidence import MemberEvidence, Position, Provenance, Recovered
 from hasteward_galera.resources import ZERO
+
+from tests.engines.galera.support.galera_evidence import (
+    NOTHING,
+    empty,
+    files,
+    innodb,
+    member,
+    serving,
+    stopped,
+    unfinished,
+    unjoined,
+    view,
+)
 
 FILES = "the evidence of db-0"
 

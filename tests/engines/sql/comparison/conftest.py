@@ -6,11 +6,19 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import mysql_kit
 import pytest
-from comparison_kit import DATABASE, MARIADB, MYSQL, POSTGRESQL, Server, Shop
-from standalone_kit import PASSWORD
 from toy_cli import clean_environment  # noqa: F401  a fixture
+
+from tests.engines.sql.comparison.support.comparison_kit import (
+    DATABASE,
+    MARIADB,
+    MYSQL,
+    POSTGRESQL,
+    Server,
+    Shop,
+)
+from tests.engines.sql.mysql.support import mysql_kit
+from tests.engines.standalone.support.standalone_kit import PASSWORD
 
 
 @pytest.fixture(scope="package")

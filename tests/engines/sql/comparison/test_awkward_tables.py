@@ -5,7 +5,13 @@
 from __future__ import annotations
 
 import pytest
-from comparison_kit import ORDERS, Shop, only_mariadb_and_mysql, only_postgresql
+
+from tests.engines.sql.comparison.support.comparison_kit import (
+    ORDERS,
+    Shop,
+    only_mariadb_and_mysql,
+    only_postgresql,
+)
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

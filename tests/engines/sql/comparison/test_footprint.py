@@ -15,9 +15,10 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from comparison_kit import ORDERS, Report, Shop
 
 from hasteward_lab.conformance import Hasteward, cheap_repository
+
+from tests.engines.sql.comparison.support.comparison_kit import ORDERS, Report, Shop
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

@@ -8,11 +8,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from comparison_kit import DATABASE, ORDERS, Server, Shop
 from local_servers import free_port
-from standalone_kit import PASSWORD, MariaDB
 
 from hasteward_sql.mysql.quoting import quoted
+
+from tests.engines.sql.comparison.support.comparison_kit import DATABASE, ORDERS, Server, Shop
+from tests.engines.standalone.support.standalone_kit import PASSWORD, MariaDB
 
 pytestmark = [pytest.mark.servers, pytest.mark.long]
 LOWER_CASE = "--lower-case-table-names=1"

@@ -9,8 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
-from comparison_kit import DATABASE, SPARE_DATABASE, Shop, only_mariadb_and_mysql
-from standalone_kit import idle_after
+
+from tests.engines.sql.comparison.support.comparison_kit import (
+    DATABASE,
+    SPARE_DATABASE,
+    Shop,
+    only_mariadb_and_mysql,
+)
+from tests.engines.standalone.support.standalone_kit import idle_after
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, only_mariadb_and_mysql]
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import shlex
 
 import pytest
-from comparison_kit import DATABASE, Shop, only_mariadb_and_mysql
+
+from tests.engines.sql.comparison.support.comparison_kit import DATABASE, Shop, only_mariadb_and_mysql
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, only_mariadb_and_mysql]
 

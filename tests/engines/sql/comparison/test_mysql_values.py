@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from comparison_kit import DATABASE, Shop, only_mariadb_and_mysql
+
+from tests.engines.sql.comparison.support.comparison_kit import DATABASE, Shop, only_mariadb_and_mysql
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, only_mariadb_and_mysql]
 

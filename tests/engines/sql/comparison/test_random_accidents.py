@@ -12,8 +12,9 @@ from collections.abc import Sequence
 
 import pytest
 import sweeps
-from comparison_kit import DATABASE, SPARE_DATABASE, Shop
-from random_schema import PARENT_ROWS, ROWS, RandomSchema, RandomTable
+
+from tests.engines.sql.comparison.support.comparison_kit import DATABASE, SPARE_DATABASE, Shop
+from tests.engines.sql.comparison.support.random_schema import PARENT_ROWS, ROWS, RandomSchema, RandomTable
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

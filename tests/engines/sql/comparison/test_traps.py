@@ -5,7 +5,8 @@
 from __future__ import annotations
 
 import pytest
-from comparison_kit import ORDERS, Shop, only_mariadb_and_mysql
+
+from tests.engines.sql.comparison.support.comparison_kit import ORDERS, Shop, only_mariadb_and_mysql
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

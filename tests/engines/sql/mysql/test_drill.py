@@ -12,10 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 
 from hasteward import Untried
 from hasteward.domain.verdict import VerdictResult
+
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 

@@ -9,15 +9,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 import sweeps
-from death_kit import GOOD, LAST_CALLS, die_everywhere
-from mysql_kit import PROGRAMS, MySQL, needs_mysql
-from test_ordinary_schemas import cut_everywhere
-from test_side_by_side import pieces
 
 from hasteward.domain.errors import Refused, RunFailed, Untried
 from hasteward.domain.events import Warned
+
+from tests.engines.sql.mysql.restore.test_parallel_load import pieces
+from tests.engines.sql.mysql.support.death_kit import GOOD, LAST_CALLS, die_everywhere
+from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
+from tests.engines.sql.mysql.test_ordinary_schemas import cut_everywhere
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [
     pytest.mark.servers,

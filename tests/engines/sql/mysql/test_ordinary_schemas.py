@@ -14,10 +14,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
-from inventory import accounts, differences, objects
 
 from hasteward_sql.mysql import spans
+
+from tests.engines.sql.mysql.support.inventory import accounts, differences, objects
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(900)]
 ORDINARY = Path(__file__).with_name("ordinary")

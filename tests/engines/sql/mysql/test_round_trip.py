@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed
+
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 BOTH = ("shop", "we-ird `x")

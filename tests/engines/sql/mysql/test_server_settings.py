@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 
 from hasteward.domain.errors import Refused, RunFailed
+
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 #: global settings: the test value and the original

@@ -11,13 +11,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
 import sweeps
-from inventory import differences, objects
-from mysql_kit import PROGRAMS, MySQL, needs_mysql
-from suite import script
-from test_ordinary_schemas import by_the_raw_tool, cut_everywhere, new_servers, stop
-from test_schema_copies import restored
+
+from tests.engines.sql.mysql.restore.test_schema_copies import restored
+from tests.engines.sql.mysql.support.inventory import differences, objects
+from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
+from tests.engines.sql.mysql.support.suite import script
+from tests.engines.sql.mysql.test_ordinary_schemas import by_the_raw_tool, cut_everywhere, new_servers, stop
+from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PACKAGE = "mariadb-test-data"

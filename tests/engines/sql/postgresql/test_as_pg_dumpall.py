@@ -10,9 +10,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import postgres_kit
 import pytest
-from postgres_oracle import Oracle
+
+from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.sql.postgresql.support.postgres_oracle import Oracle
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

@@ -12,10 +12,11 @@ from typing import Any
 
 import pytest
 import sweeps
-from postgres_kit import drill
 
 from hasteward.domain.errors import DependencyError, Refused, Untried
 from hasteward.domain.verdict import VerdictResult
+
+from tests.engines.sql.postgresql.support.postgres_kit import drill
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 
 import pytest
-import regress_kit
-from postgres_kit import drill, exported, programs_of
-from postgres_oracle import Oracle
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.verdict import VerdictResult
+
+from tests.engines.sql.postgresql.support import regress_kit
+from tests.engines.sql.postgresql.support.postgres_kit import drill, exported, programs_of
+from tests.engines.sql.postgresql.support.postgres_oracle import Oracle
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
 

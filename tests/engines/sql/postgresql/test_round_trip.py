@@ -8,17 +8,18 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import postgres_kit
 import pytest
-import standalone_kit
-from postgres_kit import DATABASES, Postgres, programs_of
-from standalone_kit import Watched
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Progress
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.catalog import backups
 from hasteward.pipelines.manifests import manifest_of
+
+from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.sql.postgresql.support.postgres_kit import DATABASES, Postgres, programs_of
+from tests.engines.standalone.support import standalone_kit
+from tests.engines.standalone.support.standalone_kit import Watched
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

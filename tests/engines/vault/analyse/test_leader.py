@@ -6,11 +6,12 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 
 from hasteward import Absent, Authority, Health, Known, Remediation
 from hasteward_vault.analyse import Question, Quorum, Uncertainty, analyse
 from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, RaftLog, Watched
+
+from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 
 LED, UNLED = (peer(0, leader=True), peer(1), peer(2)), (peer(0), peer(1), peer(2))
 LEADER = claimant(0, *LED)

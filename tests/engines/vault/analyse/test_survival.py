@@ -5,12 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from vault_evidence import FAILED, member, peer, pod, seen, server
 
 from hasteward import Absent, Known
 from hasteward_vault.analyse.survival import Survival, survival
 from hasteward_vault.analyse.verdict import Question, Uncertainty
 from hasteward_vault.evidence import MemberEvidence, Peer, RaftLog
+
+from tests.engines.vault.support.vault_evidence import FAILED, member, peer, pod, seen, server
 
 NO_LEADER = Question(Uncertainty.NO_LEADER, "")
 THREE = (peer(0), peer(1), peer(2))

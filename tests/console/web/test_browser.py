@@ -1,0 +1,377 @@
+"""The console in Chromium, on real servers. No page may log an error, and axe may find no fault."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import secrets
+import shutil
+import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect, sync_playwright
+
+from hasteward_lab.demo import console as demo
+
+from tests.console.support.running_console import HOSTILE, started, without_settings
+
+pytestmark = [
+    pytest.mark.wide,
+    pytest.mark.servers,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium, which tools/setup installs"),
+]
+PICTURE = Path(__file__).parents[3] / "docs" / "console.png"
+WIDE, PHONE = {"width": 1200, "height": 800}, {"width": 360, "height": 740}
+ROWS = "SELECT count(*), md5(string_agg(o::text, '' ORDER BY id)) FROM orders o"
+
+
+@contextlib.contextmanager
+def browsing(fleet: demo.Fleet) -> Iterator[Page]:
+    """A page that has opened the address which a console has printed."""
+    errors: list[str] = []
+    with started(without_settings(**fleet.environment)) as console, sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        page = browser.new_page(viewport=WIDE, base_url=console.url, reduced_motion="reduce")
+        page.set_default_timeout(200_000)
+        expect.set_options(timeout=200_000)
+        page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
+        page.on("pageerror", lambda error: errors.append(error.message))
+        page.on("dialog", lambda dialog: errors.append(f"a script has run: {dialog.message}"))
+        page.on("request", lambda sent: None if sent.url.startswith(console.url) else errors.append(sent.url))
+        page.goto(console.printed)
+        expect(page.locator(".clusters tbody")).to_have_count(3)
+        yield page
+        browser.close()
+    assert errors == []
+
+
+@pytest.fixture(scope="module")
+def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[demo.Fleet]:
+    with demo.fleet(tmp_path_factory.mktemp("browser"), f"t{secrets.token_hex(4)}", (3,), ()) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def page(fleet: demo.Fleet) -> Iterator[Page]:
+    with browsing(fleet) as opened:
+        yield opened
+
+
+def sql(fleet: demo.Fleet, text: str, database: str = "app") -> str:
+    """In a thread, because both the lab's client and Playwright run an event loop."""
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(fleet.shop.psql, "shop-1", text, database).result()
+
+
+def settled(page: Page) -> None:
+    expect(page.locator("[data-waiting]")).to_have_count(0)
+
+
+def inspect(page: Page) -> None:
+    """Let axe look at the page, light on a desk and dark on a phone, where it must not scroll sideways."""
+    settled(page)
+    for scheme, viewport in (("dark", PHONE), ("light", WIDE)):
+        page.emulate_media(color_scheme=scheme)
+        page.set_viewport_size(viewport)
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
+        assert page.evaluate("document.documentElement.scrollWidth") <= viewport["width"]
+
+
+def carry_out(page: Page, name: str = "") -> None:
+    """On the page of a plan, confirm it and wait for the end of its run."""
+    page.wait_for_url("**/plans/*")
+    if name:
+        page.get_by_label(f"Type {name} to confirm").fill(name)
+    page.get_by_role("button", name="Start the").click()
+    # the state can read "Done" before the page reloads itself, which would abort the next navigation
+    expect(page.locator("#log:not([data-stream])")).to_have_count(1)
+    assert page.locator("#state").inner_text() == "Done", page.locator("main").inner_text()
+
+
+@pytest.mark.long
+def test_the_picture_of_the_readme(tmp_path: Path) -> None:
+    """WRITE_PICTURE=1 replaces the one in the manual. It comes first: a thread has only one Playwright."""
+    picture = PICTURE if os.environ.get("WRITE_PICTURE") else tmp_path / PICTURE.name
+    with demo.fleet(tmp_path, f"t{secrets.token_hex(4)}", (3, 2, 1, 0), ()) as fleet:
+        # at its usual place, no command on the page has to name the file
+        (tmp_path / "hasteward").mkdir()
+        shutil.copy(fleet.environment.pop("HASTEWARD_CONFIG"), tmp_path / "hasteward")
+        fleet.environment["XDG_CONFIG_HOME"] = str(tmp_path)
+        with browsing(fleet) as page:
+            page.set_viewport_size({"width": 1000, "height": 600})
+            page.get_by_role("link", name="billing").click()
+            expect(page.locator(".histories")).to_contain_text("commits that another branch lacks")
+            settled(page)
+            assert " /" not in "".join(page.locator("#health .notice").all_inner_texts())
+            bottom = page.locator(".histories").evaluate("drawing => drawing.getBoundingClientRect().bottom")
+            page.set_viewport_size({"width": 1000, "height": round(bottom) + 24})
+            page.screenshot(path=picture)
+
+    assert picture.stat().st_size < 120_000
+
+
+@pytest.mark.long
+def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: demo.Fleet) -> None:
+    def triage() -> Any:
+        argv = ["hasteward", "triage", "-c", "billing", "--output", "json"]
+        done = subprocess.run(
+            argv, env=without_settings(**fleet.environment), capture_output=True, check=False
+        )
+        return json.loads(done.stdout)["data"]
+
+    expect(page.locator(".clusters tbody").first).to_contain_text(
+        re.compile(r"billing.*Split brain", re.DOTALL)
+    )
+    inspect(page)
+    assert page.locator(".clusters tbody").count() == 3  # Kubernetes lists shop too
+    before = triage()
+    page.get_by_role("link", name="billing").click()
+    inspect(page)
+    after = triage()
+
+    lanes = page.locator(".histories ol > li").all()
+    assert [lane.locator(".tips b").all_inner_texts() for lane in lanes] == [["pg-1", "pg-3"], ["pg-2"]]
+    for number, (lane, least) in enumerate(zip(lanes, (41, 3), strict=True)):
+        drawn = int(lane.locator(".count").inner_text().removesuffix(" commits that another branch lacks"))
+        first, last = (report["members"][number]["branch"] for report in (before, after))
+        # autovacuum commits, too
+        assert least <= first["commits"] <= drawn <= last["commits"] < least + 30
+        assert f" after {page.locator('.trunk code').inner_text()}" in last["text"]
+    suggested = page.locator(".findings .command code").all_inner_texts()
+    assert any("--promote 2 --force" in line and "--backups-path local" in line for line in suggested)
+    assert [line for line in suggested if str(fleet.billing.kubeconfig) not in line] == []
+    assert "cnpg-diverged" in page.locator(".findings h3 code").all_inner_texts()
+
+
+def test_a_split_brain_is_not_repaired_by_a_click(page: Page) -> None:
+    fields = {"command": "repair", "cluster": "billing"}
+
+    answer = page.request.post("/plans", form=fields, headers={"Sec-Fetch-Site": "same-origin"})
+
+    assert answer.status == 409
+    assert "--force" in answer.text()
+
+
+def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fleet: demo.Fleet) -> None:
+    table = HOSTILE.replace('"', '""')
+    sql(fleet, f'CREATE TABLE "{table}" AS SELECT generate_series(1, 50000); ANALYZE')
+    before = sql(fleet, ROWS)
+    page.goto("/cluster?name=shop")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page)
+    sql(fleet, "DELETE FROM orders WHERE id % 2 = 0")
+    damaged = sql(fleet, ROWS)
+
+    page.get_by_role("link", name="Show the cluster").click()
+    expect(page.locator(".growth")).to_contain_text("<img src=x onerror=alert(1)>")
+    inspect(page)
+    page.get_by_role("link", name="Restore", exact=True).click()
+    inspect(page)
+    page.get_by_label("Only this database").press("Enter")
+    expect(page.locator(".replaces")).to_contain_text("app")
+    inspect(page)
+    assert sql(fleet, ROWS) == damaged != before
+    carry_out(page, "shop")
+    assert sql(fleet, ROWS) == before
+    inspect(page)
+
+    page.get_by_role("button", name="Undo this restore").click()
+    carry_out(page, "shop")
+    assert sql(fleet, ROWS) == damaged
+
+
+def restore_by_clicks(page: Page, name: str) -> None:
+    """From the listing that has this name to the plan."""
+    inspect(page)
+    page.get_by_role("link", name=f"Restore {name}", exact=True).click()
+    inspect(page)
+    page.get_by_role("button", name="Show the plan").click()
+
+
+@pytest.mark.long
+def test_a_deleted_file_comes_back_from_an_earlier_backup(page: Page, fleet: demo.Fleet) -> None:
+    wiki = Path(fleet.environment["HASTEWARD_CONFIG"]).with_name("wiki")
+    before = (file := wiki / "page-3.md").read_text()
+    file.unlink()
+    (newer := wiki / "newer.md").write_text(before)  # a backup that shrinks has a gap
+    page.goto("/cluster?name=wiki")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page)
+
+    page.get_by_role("link", name="Show the cluster").click()
+    page.get_by_role("link", name="Browse", exact=True).click()
+    page.get_by_role("link", name=str(wiki), exact=True).click()
+    expect(page.locator(".entries bdi")).to_have_text([newer.name])
+    page.get_by_role("link", name="Earlier backup").click()
+    restore_by_clicks(page, file.name)
+    carry_out(page, "wiki")
+    assert (file.read_text(), newer.exists()) == (before, True)
+
+    page.get_by_role("button", name="Undo this restore").click()
+    carry_out(page, "wiki")
+    assert (file.exists(), newer.exists()) == (False, True)
+
+
+@pytest.mark.long
+def test_a_dropped_table_comes_back(page: Page, fleet: demo.Fleet) -> None:
+    sql(fleet, "DROP TABLE customers; INSERT INTO orders (total) VALUES (1)")
+    orders = sql(fleet, ROWS)
+
+    page.goto("/browse?source=shop")
+    page.get_by_role("link", name="app", exact=True).click()
+    restore_by_clicks(page, "public.customers")
+    carry_out(page)
+
+    assert (sql(fleet, "SELECT count(*) FROM customers"), sql(fleet, ROWS)) == ("150", orders)
+
+    page.get_by_role("button", name="Undo this restore").click()
+    carry_out(page, "shop")
+    assert (sql(fleet, "SELECT to_regclass('customers')"), sql(fleet, ROWS)) == ("", orders)
+
+
+@pytest.mark.long
+def test_a_backup_with_100_000_files_is_browsed_in_pages(page: Page, fleet: demo.Fleet) -> None:
+    (many := Path(fleet.environment["HASTEWARD_CONFIG"]).with_name("wiki") / "many").mkdir()
+    names = [f"{number:05}.txt" for number in range(100_000)]
+    for name in names:
+        (many / name).touch()
+    page.goto("/cluster?name=wiki")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page)
+    shutil.rmtree(many)
+
+    page.goto(f"/browse?source=wiki&entry={many}")
+    page.get_by_role("link", name="Next").click()
+    expect(page.locator(".pages")).to_contain_text("101 to 200 of 100,000")
+    assert page.locator(".entries bdi").all_inner_texts() == names[100:200]
+    inspect(page)
+
+    page.get_by_label("Filter by name").fill("99999")
+    page.keyboard.press("Enter")
+    expect(page.locator(".entries bdi")).to_have_text(names[-1:])
+
+
+@pytest.mark.long
+def test_a_restore_that_is_cancelled_while_it_loads_leaves_the_live_data(
+    page: Page, fleet: demo.Fleet
+) -> None:
+    pause = "CASE WHEN current_database() = 'app' THEN 0 ELSE 600 END"
+    sql(fleet, f"CREATE TABLE slow (id int CHECK (pg_sleep({pause}) IS NOT NULL))")
+    sql(fleet, "INSERT INTO slow VALUES (1)")
+    page.goto("/cluster?name=shop")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page)
+    sql(fleet, "DROP TABLE slow")
+    fields = {"command": "restore", "cluster": "shop"}
+    page.goto(page.request.post("/plans", form=fields, headers={"Sec-Fetch-Site": "same-origin"}).url)
+    page.get_by_label("Type shop to confirm").fill("shop")
+    page.keyboard.press("Enter")
+    loading = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    while sql(fleet, loading) == "0":
+        expect(page.locator("#state")).to_have_text("Running")
+        page.wait_for_timeout(500)
+    inspect(page)
+
+    page.get_by_role("button", name="Cancel the run").click()
+
+    expect(page.get_by_role("button", name="Undo this restore")).to_be_visible()
+    assert (sql(fleet, loading), sql(fleet, "SELECT to_regclass('slow')")) == ("0", "")
+    page.goto("/cluster?name=shop")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page)
+
+
+@pytest.mark.long
+def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fleet: demo.Fleet) -> None:
+    page.goto("/restore?source=billing")
+    page.get_by_label("Into the cluster").select_option("shop")
+    page.get_by_label("Only this database").fill("app")
+    page.get_by_label("Under a new name").fill("<b>copy</b>")
+    page.get_by_role("button", name="Show the plan").click()
+    carry_out(page)
+
+    expect(page.locator("#log")).to_contain_text("<b>copy</b>")
+    assert sql(fleet, "SELECT count(*) FROM orders", "<b>copy</b>") == "300"
+
+
+@pytest.mark.long
+def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
+    page: Page, fleet: demo.Fleet
+) -> None:
+    def lose() -> None:
+        fleet.shop.operator_idle()
+        fleet.shop.stop("shop-2")
+        fleet.shop.chaos.lose("shop-2", "./")
+        fleet.shop.start("shop-2")
+        fleet.shop.operator_up()
+
+    page.goto("/cluster?name=shop")
+    page.get_by_role("button", name="Verify").first.click()
+    with ThreadPoolExecutor(1) as pool:
+        carry_out(page)
+        pool.submit(lose).result()
+    expect(page.locator(".result")).to_contain_text("Verified")
+
+    page.get_by_role("link", name="Show the cluster").click()
+    inspect(page)
+    page.get_by_role("button", name="Plan a repair").click()
+    carry_out(page, "shop")
+
+    page.get_by_role("link", name="Show the cluster").click()
+    expect(page.locator("#health .facts")).to_contain_text("Healthy")
+
+
+def give_up_a_branch(fleet: demo.Fleet) -> None:
+    writes = "INSERT INTO customers VALUES (9000, 'Ann'); UPDATE orders SET total = 0 WHERE id = 1"
+    fleet.billing.psql("pg-2", writes, "app")
+    argv = ["hasteward", "repair", "-c", "billing", "-i", "2", "--force", "--yes", "--output", "jsonl"]
+    environment = without_settings(**fleet.environment)
+    with subprocess.Popen(argv, env=environment, stdout=subprocess.PIPE, text=True) as repair:
+        assert repair.stdout
+        # before the capture, the operator would rewind the member by itself
+        for line in repair.stdout:
+            if json.loads(line).get("phase") == "capture":
+                break
+        fleet.billing.chaos.heal()
+        fleet.billing.operator_up()
+        output = repair.stdout.read()
+    assert repair.returncode == 0, output
+
+
+@pytest.mark.long
+def test_the_rows_of_a_branch_that_was_given_up_are_compared(page: Page, fleet: demo.Fleet) -> None:
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(give_up_a_branch, fleet).result()
+    page.goto("/runs")
+    page.get_by_role("link", name="Repair").first.click()
+    expect(page.locator(".result .command")).to_contain_text("hasteward diff ")
+    inspect(page)
+
+    page.get_by_role("link", name="Show the cluster").click()
+    inspect(page)
+    branch = page.locator(".backups tr", has_text="diverged").first
+    branch.get_by_role("link", name="Compare rows").click()
+    inspect(page)
+    page.get_by_role("button", name="Show the plan").click()
+    carry_out(page)
+
+    result = page.locator(".comparison", has_text="Database app").inner_text()
+    assert "Compared the branch of member 2" in result
+    assert "It inserts 1 row," in result
+    inspect(page)
+
+
+@pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])
+def test_the_other_pages_have_no_fault(page: Page, path: str) -> None:
+    page.goto(path)
+
+    inspect(page)

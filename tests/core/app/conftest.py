@@ -1,0 +1,7 @@
+import pytest
+from toy_cli import *  # noqa: F403  fixtures
+
+
+@pytest.fixture(autouse=True)
+def _always_clean(clean_environment: None) -> None:
+    """Also for tests that call `main` themselves."""

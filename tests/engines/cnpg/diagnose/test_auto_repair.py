@@ -1,0 +1,31 @@
+"""Which broken clusters the operator repairs by itself, by what a plain triage finds."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
+from hasteward.builtin.triage.request import data_of
+from hasteward.ports.context import Depth
+from hasteward_cnpg.plugin import plugin
+
+from tests.engines.cnpg.support import heal_kit
+
+NOW = datetime(2026, 3, 1, tzinfo=UTC)
+
+
+@pytest.mark.parametrize("state", heal_kit.SICK)
+def test_every_persistently_broken_member_but_a_diverged_one_is_repaired(state: str) -> None:
+    world = heal_kit.make(state)[1]
+    found = data_of(plugin.triage(replace(world.context(), depth=Depth.PLAIN), heal_kit.CLUSTER))
+    history = None
+    for minute in (0, 3, 6):
+        history = History.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
+    assert history is not None
+
+    decision = decide_repair(history, (), now=history.last.time, scheduled=NOW + timedelta(days=1))
+
+    assert decision.repair is not state.startswith("diverged"), decision.reason

@@ -1,0 +1,85 @@
+"""Stopped members are left to the operator only if it would overwrite nothing that exists nowhere else."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from hasteward import Known
+from hasteward_galera.analyse.release import Stake, is_down, stake_of, would_stop_all
+from hasteward_galera.analyse.verdict import judge
+from hasteward_galera.evidence import Evidence, MemberEvidence, SetFacts
+
+from tests.engines.galera.support.galera_evidence import (
+    NOTHING,
+    damaged,
+    files,
+    member,
+    pod,
+    recovering,
+    seen,
+    serving,
+    stopped,
+    unfinished,
+    unjoined,
+)
+
+UP = serving(0, 10, "a")
+
+
+def stake(evidence: Evidence) -> Stake | None:
+    return stake_of(evidence, judge(evidence))
+
+
+def test_a_cluster_is_not_down_while_a_server_is_primary_or_silent() -> None:
+    assert is_down(seen(serving(0, 10, primary=False), member(1)))
+    assert not is_down(seen(UP, member(1)))
+    assert not is_down(seen(member(0, pod=pod())))
+
+
+@pytest.mark.parametrize(
+    ("other", "why"),
+    [
+        (stopped(1, 9), ""),
+        (unfinished(1), ""),
+        (member(1), "no member is proven to have the data of all others"),
+        (unjoined(1), "that of db-1 cannot be compared"),
+        (stopped(1, 9, safe=True), "it would start from db-1, which has safe_to_bootstrap but lacks data"),
+    ],
+)
+def test_the_operator_may_recover_only_if_it_is_proven_to_keep_everything(
+    other: MemberEvidence, why: str
+) -> None:
+    lost = Stake(f"the operator's recovery may overwrite data that only one member has: {why}")
+
+    assert stake(seen(stopped(0, 10), other)) == (lost if why else None)
+
+
+@pytest.mark.parametrize(
+    ("other", "gated", "kept_out"),
+    [
+        (stopped(1, 9), True, False),
+        (member(1, files=files(uuid="V", schemas=())), True, False),
+        (stopped(1, 9, "b"), False, True),
+        (damaged(1), False, True),
+        (member(1), True, True),
+        (member(1), False, False),  # it was compared before its stop
+    ],
+)
+def test_a_member_that_may_have_more_does_not_join(
+    other: MemberEvidence, gated: bool, kept_out: bool
+) -> None:
+    stateful_set = Known(SetFacts(2, 1, deletes_claims=False, gated=gated), "api")
+    lost = Stake("joining would overwrite db-1, which may have data that the others lack", ("db-1",))
+
+    assert stake(replace(seen(UP, replace(other, pod=NOTHING)), stateful_set=stateful_set)) == (
+        lost if kept_out else None
+    )
+
+
+def test_a_resumed_operator_stops_a_serving_cluster_unless_it_has_just_started_it() -> None:
+    assert would_stop_all(recovering(UP, suspended=True))
+    assert not would_stop_all(recovering(UP, suspended=True, bootstrap_seconds=30))
+    assert not would_stop_all(recovering(stopped(0, 10), suspended=True))
+    assert not would_stop_all(seen(UP, suspended=True))

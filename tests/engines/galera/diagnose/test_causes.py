@@ -1,0 +1,71 @@
+"""States that look alike are told apart, and nothing is advised that rests on a guess."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward import Refused, RestoreOptions
+from hasteward_galera.analyse import analyse
+from hasteward_galera.dump.choose import choose_member
+from hasteward_galera.evidence import Evidence
+from hasteward_galera.restore.gates import find_target
+
+from tests.engines.galera.support.galera_kit import CLUSTER, Stage, found, ids
+
+GIB = 1024 * 1024
+
+
+def deny(stage: Stage, *names: str) -> Evidence:
+    for name in names:
+        vars(stage.world.servers[name]).update(answers=False, said="ERROR 1045 (28000): Access denied")
+    return stage.triage().evidence_as(Evidence)
+
+
+def test_triage_backup_and_restore_name_the_secret_whose_password_is_refused(stage: Stage) -> None:
+    evidence = deny(stage, *stage.world.servers)
+
+    assert [one.summary for one in stage.triage().diagnoses] == [
+        "root's password in Secret db-root (key password) is refused by db-0, db-1, db-2"
+    ]
+    with pytest.raises(Refused, match="Secret db-root"):
+        choose_member(CLUSTER, evidence, analyse(evidence), None)
+    with pytest.raises(Refused, match="Secret db-root"):
+        find_target(CLUSTER, evidence, analyse(evidence), RestoreOptions())
+
+
+def test_one_member_that_refuses_the_password_does_not_prevent_a_backup(stage: Stage) -> None:
+    evidence = deny(stage, "db-2")
+
+    assert ids(stage.triage()) == ["galera-login-refused"]
+    assert choose_member(CLUSTER, evidence, analyse(evidence), None).member == "db-1"
+
+
+@pytest.mark.parametrize(
+    ("other", "finding"),
+    [
+        ({}, "galera-locked"),
+        ({"answers": False}, "galera-transfer"),
+        ({"state": "Joining"}, "galera-transfer"),
+    ],
+)
+def test_a_donor_without_a_joiner_is_locked_and_slows_down_nobody(
+    stage: Stage, other: dict[str, object], finding: str
+) -> None:
+    vars(stage.world.servers["db-1"]).update(state="Donor/Desynced", queue=5000)
+    vars(stage.world.servers["db-2"]).update(other)
+
+    assert [one.id for one in stage.triage().diagnoses if one.member == "db-1"] == [finding]
+
+
+def test_a_volume_is_measured_before_it_is_enlarged(stage: Stage) -> None:
+    stage.world.grows = True
+    for server in stage.world.servers.values():
+        server.capacity, server.free = GIB, GIB // 2
+    stage.world.among("db-0", "db-1")
+    stage.world.stop("db-2", free=40, restarts=5, log="[ERROR] mariadbd: Disk is full (Errcode: 28)\n")
+
+    plain, deep = stage.triage(), stage.triage(deep=True)
+
+    assert found(plain, "galera-disk-full").remedy.endswith(f": hasteward triage {CLUSTER.flags} --deep")
+    assert plain.assessments[2].reason.startswith("it has run out of space, and its volume was not measured")
+    assert found(deep, "galera-disk").remedy == f"hasteward repair {CLUSTER.flags}"

@@ -1,0 +1,178 @@
+# ruff: noqa: S608 - statements of a test
+"""What differs between three real members: events and sequences; and what must fit into a write-set."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from hasteward_lab.conformance import cheap_repository
+
+from tests.engines.galera.support.galera_site import MEMBERS, Site, member_down
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+SYNCED = "SET wsrep_sync_wait = 15; SELECT 1 INTO @applied; USE app;"
+APP = """
+CREATE DATABASE app; USE app; CREATE SEQUENCE numbers INCREMENT BY 0;
+CREATE TABLE kinds (n INT PRIMARY KEY); INSERT INTO kinds VALUES (1); CREATE TABLE log (n INT PRIMARY KEY);
+CREATE TABLE orders (n INT PRIMARY KEY DEFAULT NEXTVAL(numbers),
+  kind INT DEFAULT 1 REFERENCES kinds (n), note TEXT);
+CREATE TRIGGER noted AFTER INSERT ON orders FOR EACH ROW INSERT INTO log VALUES (NEW.n);
+INSERT INTO orders (note) SELECT REPEAT('x', 5000) FROM seq_1_to_1100;
+"""
+EVENT = "CREATE EVENT {} ON SCHEDULE EVERY 1 DAY {} DO SELECT 1;"
+RESTORE = ("restore", "--database", "app", "--yes")
+
+
+@pytest.fixture(params=["galera_lab_11_8", pytest.param("galera_lab", marks=pytest.mark.long)])
+def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Site]:
+    """Each member has made two events and an order. No write-set can hold all orders."""
+    found = Site(request.getfixturevalue(request.param).lab, tmp_path)
+    assert found.tool is not None
+    cheap_repository(found.tool.repository)
+    found.settle()
+    found.sql("db-0", APP)
+    for number, pod in enumerate(MEMBERS):
+        found.sql(pod, SYNCED + EVENT.format(f"on{number}", "") + EVENT.format(f"off{number}", "DISABLE"))
+    on_each(found, "INSERT INTO orders () VALUES (); SET GLOBAL wsrep_max_ws_size = 3000000")
+    yield found
+    on_each(found, "SET GLOBAL wsrep_max_ws_size = DEFAULT, GLOBAL event_scheduler = OFF")
+    found.sql("db-0", "DROP DATABASE app; DROP DATABASE IF EXISTS copy")
+    found.tidy()
+
+
+def on_each(site: Site, sql: str) -> list[str]:
+    return [word for pod in MEMBERS for word in site.sql(pod, SYNCED + sql).split()]
+
+
+def enabled(site: Site) -> list[str]:
+    """Each event as often as it would run."""
+    return sorted(on_each(site, "SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'"))
+
+
+def takes_orders(site: Site) -> bool:
+    """A number that is given out twice would fail."""
+    used = "INSERT INTO orders () VALUES (), (); SELECT COUNT(*) FROM orders JOIN log USING (n)"
+    return on_each(site, used) == ["1105", "1107", "1109"]
+
+
+def test_events_and_sequences_work_as_before_after_a_restore_and_its_undo(site: Site) -> None:
+    site.hasteward("backup", "--database", "app")
+    site.sql("db-1", f"{SYNCED} DROP EVENT on0; ALTER EVENT on1 DISABLE; ALTER EVENT off0 ENABLE")
+    site.sql("db-1", "DROP TABLE app.orders, app.numbers")
+
+    assert site.hasteward(*RESTORE)["data"]["switchedOff"] == []
+    assert (enabled(site), takes_orders(site)) == (["on0", "on1", "on2"], True)
+    site.hasteward("undo", "--yes")
+    assert enabled(site) == ["off0", "on2"]
+
+
+@pytest.mark.long
+def test_a_dropped_table_comes_back_on_every_member(site: Site) -> None:
+    before = on_each(site, "SHOW CREATE TABLE orders")
+    site.hasteward("backup", "--database", "app")
+    site.sql("db-1", "DROP TABLE app.orders, app.numbers")
+
+    assert site.hasteward(*RESTORE, "--table", "orders")["warnings"] == []
+    assert (on_each(site, "SHOW CREATE TABLE orders"), takes_orders(site)) == (before, True)
+    site.hasteward("undo", "--yes")
+    assert on_each(site, "SHOW TABLES") == ["kinds", "log", "numbers"] * 3
+    site.settle()
+
+
+@pytest.mark.long
+def test_a_copy_runs_no_event_and_a_dropped_schema_all_that_it_did(site: Site) -> None:
+    site.hasteward("backup", "--database", "app")
+    site.sql("db-1", "DROP DATABASE app")
+    site.hasteward(*RESTORE)
+    site.hasteward(*RESTORE, "--as", "copy")
+    assert (enabled(site), takes_orders(site)) == (["on0", "on1", "on2"], True)
+
+
+@pytest.mark.long
+def test_an_event_that_the_backup_cannot_tell_of_follows_the_live_one_or_is_named(site: Site) -> None:
+    site.sql("db-1", f"{SYNCED} ALTER EVENT on0 DISABLE ON SLAVE; ALTER EVENT on1 DISABLE ON SLAVE")
+    site.hasteward("backup", "--database", "app")
+    other = next(pod for pod in MEMBERS if pod != site.lab.primary)
+    site.sql(other, f"{SYNCED} DROP EVENT on0; ALTER EVENT on1 ENABLE; SET GLOBAL event_scheduler = ON")
+
+    assert "whose event_scheduler is off" in str(site.hasteward(*RESTORE, "--dry-run"))
+    (line,) = site.hasteward(*RESTORE)["data"]["switchedOff"]
+    assert enabled(site) == ["on1", "on2"]
+    site.sql("db-0", line.partition(": ")[2])
+    assert enabled(site) == ["on0", "on1", "on2"]
+
+
+@pytest.mark.long
+def test_without_the_word_of_all_members_a_sequence_goes_on_after_its_rows(site: Site) -> None:
+    site.lead("db-0")
+    with member_down(site):
+        site.hasteward("backup", "--database", "app")
+    site.settle()
+    site.sql("db-1", "DROP TABLE app.orders, app.numbers")
+
+    (warning,) = site.hasteward(*RESTORE, "--table", "orders")["warnings"]
+    assert (warning["code"], takes_orders(site)) == ("restore.sequence", True)
+
+
+@pytest.mark.long
+def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) -> None:
+    site.sql("db-0", "CREATE TABLE app.items (n INT PRIMARY KEY REFERENCES orders (n) ON DELETE CASCADE)")
+    site.sql("db-0", "INSERT INTO app.items SELECT MIN(n) FROM app.orders")
+    site.hasteward("backup", "--database", "app")
+    site.sql("db-1", f"{SYNCED} UPDATE orders SET note = 'spoilt' ORDER BY n LIMIT 5")
+    stop = threading.Event()
+
+    def write(pod: str) -> None:
+        batch = "INSERT INTO app.orders (note) VALUES ('later'); DO SLEEP(0.05);" * 20
+        while not stop.wait(0.1):
+            with contextlib.suppress(Exception):  # the barrier rejects some
+                site.sql(pod, batch)
+
+    with ThreadPoolExecutor() as pool:
+        pool.map(write, MEMBERS)
+        try:
+            (kept,) = site.hasteward(*RESTORE, "--table", "orders", "--force")["data"]["kept"]
+        finally:
+            stop.set()
+
+    spoilt = "SELECT SUM(note = 'spoilt'), (SELECT COUNT(*) FROM items) FROM orders"
+    assert on_each(site, spoilt) == ["0", "1"] * 3
+    live_or_kept = on_each(site, f"SELECT n FROM orders UNION SELECT n FROM {kept}.orders ORDER BY n")
+    assert live_or_kept == on_each(site, "SELECT n FROM log ORDER BY n")
+    assert len(live_or_kept) > 3 * 1103
+    site.hasteward("undo", "--yes")
+    assert on_each(site, spoilt) == ["5", "1"] * 3
+    triggers = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'app'"
+    assert on_each(site, triggers) == ["noted"] * 3
+    site.settle()
+
+
+@pytest.mark.long
+def test_lost_rows_come_back_on_every_member_by_the_printed_command(site: Site, tmp_path: Path) -> None:
+    content, script = "CHECKSUM TABLE orders, kinds, log", tmp_path / "back.sql"
+    before = on_each(site, content)
+    site.hasteward("backup", "--database", "app")
+    newest = "ORDER BY n DESC LIMIT 50"
+    site.sql("db-1", f"USE app; DELETE FROM orders {newest}; DELETE FROM log {newest}")
+    site.sql("db-1", "USE app; UPDATE orders SET note = '' ORDER BY n LIMIT 1")
+    site.sql("db-1", "ALTER SEQUENCE app.numbers INCREMENT BY 0 RESTART")
+
+    options = ("--database=app", "--table=orders", "--changed=orders.note", "-o", str(script))
+    (database,) = site.hasteward("diff", "--rows", *options)["data"]["databases"]
+    command = shlex.split(database["commands"]["apply"])
+    client = command[command.index("--") + 1 : command.index("<")]
+    done = site.lab.exec(command[5], client, script.read_bytes())
+
+    assert command[:6] == ["kubectl", "exec", "-i", "-n", "db", site.lab.primary]
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.endswith(b"committed\norders: 1 updated, orders: 50 inserted\n")
+    assert on_each(site, content) == before
+    assert site.lab.exec("db-2", client, script.read_bytes()).returncode == 1
+    assert takes_orders(site)

@@ -1,0 +1,114 @@
+"""The errors of a MariaDB backup, and its warnings about what it cannot save."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hasteward import RunFailed, Warned
+from hasteward.ports.context import Tuning
+
+from tests.engines.standalone.support import standalone_kit
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+
+
+def warned(steward: Any, code: str) -> list[str]:
+    return [one.text for one in steward.reporter.events if isinstance(one, Warned) and one.code == code]
+
+
+@pytest.mark.long
+def test_a_locked_table_is_named_with_the_session(shop: Any, steward: Any) -> None:
+    shop.sql("CREATE TABLE held (n INT); SET GLOBAL lock_wait_timeout = 1", "shop")
+    try:
+        with standalone_kit.idle_after("LOCK TABLES shop.held WRITE", "mariadb", shop.socket):
+            number = shop.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Sleep'").strip()
+            with pytest.raises(RunFailed, match=r"a lock on table shop\.held in ") as caught:
+                steward.backup()
+    finally:
+        shop.sql("SET GLOBAL lock_wait_timeout = DEFAULT")
+
+    assert re.search(
+        rf"it may be session {number} of root@localhost \(idle for \d+ s\)", caught.value.message
+    )
+    assert "INSTALL SONAME 'metadata_lock_info'" in caught.value.hint
+
+
+@pytest.mark.long
+def test_a_dump_that_stalls_behind_a_waiting_change_names_the_table(shop: Any, steward: Any) -> None:
+    shop.sql("CREATE TABLE held (n INT)", "shop")
+    steward.tuning = Tuning(stall_seconds=15, lock_seconds=1)
+    with standalone_kit.idle_after(
+        "BEGIN; INSERT INTO shop.held VALUES (1)", "mariadb", shop.socket
+    ) as holder:
+        assert holder.stdin is not None
+        with shop.session("ALTER TABLE held COMMENT 'SLEEP'", "shop"):
+            with pytest.raises(RunFailed, match=r"a lock on table shop\.held in ") as caught:
+                steward.backup()
+            holder.stdin.close()
+
+    assert re.findall(r"\((\w+) for \d+ s\)", caught.value.message)[:2] in (
+        ["idle", "ALTER"],
+        ["ALTER", "idle"],
+    )
+
+
+def test_float_columns_that_a_dump_rounds_are_named_by_backup_and_restore(shop: Any, steward: Any) -> None:
+    shop.sql(
+        "CREATE DATABASE geo; CREATE TABLE geo.p (rough FLOAT, fixed FLOAT(10, 6), exact DOUBLE);"
+        "INSERT INTO geo.p VALUES (122.419418, 122.419418, 122.419418);"
+        "CREATE VIEW geo.v AS SELECT * FROM geo.p"
+    )
+    asked = "SELECT fixed + 0e0 = CAST(122.419418 AS FLOAT), exact, rough = fixed FROM geo.p"
+    assert shop.sql(asked) == "1\t122.419418\t1\n"
+
+    steward.backup()
+    steward.restore("geo")
+
+    assert shop.sql(asked) == "1\t122.419418\t0\n"
+    assert (
+        "of geo are dumped with six digits, and can hold more: p.rough;" in warned(steward, "dump.rounded")[0]
+    )
+    assert warned(steward, "restore.rounded") == [
+        "the snapshot has six digits of the FLOAT columns of geo: p.rough"
+    ]
+
+
+def test_each_table_that_is_unreadable_or_not_transactional_is_a_gap_until_it_is_excluded(
+    shop: Any, steward: Any
+) -> None:
+    shop.sql(
+        "CREATE DATABASE old; USE old; CREATE TABLE `a.b` (n INT) ENGINE MyISAM;"
+        "CREATE SEQUENCE s ENGINE Aria;"
+        "CREATE TABLE torn (n INT) ENGINE MyISAM; CREATE TABLE cache (n INT) ENGINE MEMORY"
+    )
+    steward.backup(databases=("old",))
+    Path(shop.sql("FLUSH TABLES; SELECT @@datadir").strip(), "old", "torn.MYI").write_bytes(b"")
+
+    gaps = steward.gaps(databases=("old",))
+
+    assert {key: gap.lost for key, gap in gaps.items()} == {
+        ("dump.unread_table", "old.torn"): True,
+        ("dump.no_transactions", "old.a.b"): False,
+    }
+    steward.gaps(databases=("old",), exclude_table_data=[shlex.split(gap.hint)[-1] for gap in gaps.values()])
+    assert steward.reporter.warnings() == []
+
+
+def test_the_grants_of_the_manual_give_the_same_backup_as_root_makes(shop: Any, steward: Any) -> None:
+    shop.sql(f"{standalone_kit.BACKUP_USER}; SET GLOBAL read_only = 1")
+    try:
+        by_root = steward.backup()
+        Path(str(steward.options["secret_file"])).write_text("x")
+        by_user = steward.backup(db_user="keeper")
+    finally:
+        shop.sql("DROP USER keeper@localhost; SET GLOBAL read_only = 0")
+
+    assert warned(steward, "dump.lag_unknown") == [
+        "the server is read-only; to see whether it is a stale replica, keeper needs SLAVE MONITOR"
+    ]
+    assert steward.repository.files[by_user.snapshot] == steward.repository.files[by_root.snapshot]

@@ -1,0 +1,130 @@
+# ruff: noqa: F811 - imported fixtures
+"""The application stays up during a restore: it writes, and it keeps transactions open."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from hasteward import RunFailed
+from hasteward_sql import mysql
+from hasteward_sql.mysql.swap import finish_interrupted
+
+from tests.engines.sql.mysql.restore.test_concurrent_changes import (  # noqa: F401 - a fixture
+    HAS,
+    SWAPPED,
+    connected,
+    kill_restore,
+    reading,
+    server,
+    watched,
+)
+from tests.engines.sql.mysql.restore.test_schema_copies import oracle, warned  # noqa: F401 - a fixture
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
+
+#: a schema with partitions is loaded under its own name
+IN_PLACE = "CREATE TABLE tiny.parts (n INT) PARTITION BY HASH (n) PARTITIONS 1;"
+WRITES = ("INSERT IGNORE INTO tiny.a VALUES (7)", "UPDATE tiny.a SET n = n + 10", "DELETE FROM tiny.a")
+CLOSED = "hasteward has not finished restoring this table"
+
+
+@contextlib.contextmanager
+def writing(steward: Any, server: Any) -> Iterator[None]:
+    """The application tries to add a row before each of our commands, and adds one at the end."""
+    numbers = iter(range(3, 999))
+
+    def write() -> None:
+        with contextlib.suppress(AssertionError):
+            server.sql(f"INSERT INTO tiny.a VALUES ({next(numbers)})")  # noqa: S608 - a number
+
+    with watched(steward, write):
+        yield
+    server.sql("INSERT INTO tiny.a VALUES (999)")
+
+
+@pytest.mark.long
+def test_a_table_that_a_crash_left_without_triggers_opens_only_with_them(server: Any, steward: Any) -> None:
+    steward.backup()
+    kill_restore(steward, server, when=SWAPPED)
+    server.sql("USE tiny; DROP TRIGGER noted; RENAME TABLE a TO hasteward_in_0")
+
+    with writing(steward, server):
+        finish_interrupted(*connected(steward))
+
+    assert server.sql("SELECT n FROM tiny.a") == server.sql("SELECT n FROM tiny.log")
+
+
+@pytest.mark.parametrize("more", ["", IN_PLACE], ids=["beside", "in place"])
+def test_no_write_passes_a_table_before_its_trigger(server: Any, steward: Any, more: str) -> None:
+    server.sql(more)
+    before = server.content("tiny")
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+
+    with writing(steward, server):
+        steward.restore()
+
+    assert server.sql("SELECT n FROM tiny.a") == server.sql("SELECT n FROM tiny.log")
+    server.sql("DELETE FROM tiny.a WHERE n > 2; DELETE FROM tiny.log WHERE n > 2")
+    assert server.content("tiny") == before
+
+
+@pytest.mark.parametrize("way_out", ["discard", pytest.param("its backup", marks=pytest.mark.long)])
+def test_a_killed_restore_leaves_the_table_closed(server: Any, steward: Any, way_out: str) -> None:
+    server.sql(IN_PLACE)
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+    kill_restore(steward, server, when=HAS.format("tiny", "parts"))
+    for write in WRITES:
+        with pytest.raises(AssertionError, match=CLOSED):
+            server.sql(write)
+
+    if way_out == "discard":
+        context, client = connected(steward)
+        mysql.discard(context, client, mysql.list_kept(context, client))
+        assert "may lack rows and triggers" in warned(steward, "restore.incomplete")[-1]
+    else:
+        snapshot = steward.backup().snapshot
+        server.sql("DROP DATABASE tiny")
+        steward.restore(snapshot=snapshot, force=True)
+
+    server.sql(";".join(WRITES))
+    assert "hasteward" not in server.content("tiny")
+
+
+def test_the_plan_names_a_blocker_and_the_swap_goes_on_when_it_is_ended(server: Any, steward: Any) -> None:
+    steward.backup()
+    server.sql("DELETE FROM tiny.a")
+    ended: list[str] = []
+
+    def end_it_as_told() -> None:
+        if not ended and (texts := warned(steward, "restore.swap_again")):
+            ended.extend(re.findall(r"KILL \d+", texts[0]))
+            server.sql(ended[0])
+
+    with reading(server, "tiny.a"), watched(steward, end_it_as_told):
+        steward.restore()
+
+    (kill,) = ended
+    named = rf"of root@localhost \(idle in a transaction for \d+ s; {kill} ends it\)"
+    assert re.search(named, " ".join(steward.approval.plans[-1].notes))
+    assert server.sql("SELECT n FROM tiny.a") == "1\n2\n"
+
+
+@pytest.mark.long
+def test_a_blocked_undo_of_one_table_names_the_connection(server: Any, steward: Any) -> None:
+    steward.backup()
+    server.sql("DROP TABLE tiny.a")
+    steward.restore("tiny", table="a")
+    run, before = steward.last, (server.content("tiny"), server.schemas())
+
+    with reading(server, "tiny.a"), pytest.raises(RunFailed, match=r"root@localhost .* KILL \d+ ends it"):
+        steward.undo()
+
+    assert (server.content("tiny"), server.schemas()) == before
+    assert steward.undo().run == run

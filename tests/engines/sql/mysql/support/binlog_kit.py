@@ -1,0 +1,114 @@
+"""A MariaDB or MySQL with a binary log, and the command line on it."""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+import tempfile
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from hasteward_lab.conformance import Hasteward, cheap_repository
+
+from tests.engines.sql.mysql.support.mysql_kit import MySQL
+from tests.engines.standalone.support.standalone_kit import PASSWORD, MariaDB
+
+LOGGING = ("--log-bin=log", "--server-id=7")
+CONTENT = """CREATE DATABASE a; CREATE DATABASE b;
+CREATE TABLE a.t (n INT PRIMARY KEY, x TEXT) SELECT 1 n, 'canary' x; CREATE TABLE b.t LIKE a.t"""
+
+
+def stamp(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).isoformat()
+
+
+def moment() -> str:
+    """Waits for the next whole second, which is after all that was done so far."""
+    second = int(time.time()) + 1
+    time.sleep(second + 0.02 - time.time())
+    return stamp(second)
+
+
+@dataclass
+class LoggedSite:
+    server: MariaDB | MySQL
+    tool: Hasteward
+    name: str = field(default_factory=lambda: f"wiki-{secrets.token_hex(3)}")
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        where = ("-e", "standalone", "-n", "here", "-c", self.name, "--via", " ".join(self.server.prefix))
+        db_type = "mysql" if isinstance(self.server, MySQL) else "mariadb"
+        return (*where, "--db-type", db_type, "--secret-file", str(self.tool.folder / "word"))
+
+    @property
+    def gtid(self) -> str:
+        if isinstance(self.server, MySQL):  # the id of the next transaction, if that has no GTID
+            return ":".join(self.sql("SHOW BINARY LOGS").splitlines()[-1].split()[:2])
+        return self.sql("SELECT @@gtid_binlog_pos")
+
+    @property
+    def scratch_folders(self) -> list[Path]:
+        return list((self.tool.folder / "tmp").glob("hasteward-scratch*"))
+
+    def sql(self, text: str) -> str:
+        return self.server.sql(text).strip()
+
+    def numbers(self, table: str = "a.t") -> str:
+        return self.sql(f"SELECT GROUP_CONCAT(n ORDER BY n) FROM {table}")  # noqa: S608 - a name of the test
+
+    def said(self, *argv: str, status: int = 0) -> str:
+        text = " ".join(self.tool.said(*argv, *self.flags, status=status).split())
+        assert "canary" not in text
+        return text
+
+    def json(self, *argv: str) -> dict[str, Any]:
+        return self.tool.json(*argv, *self.flags)
+
+    def refusal(self, *argv: str, status: int = 21) -> str:
+        """Of a restore, by default to the present. It must write nothing, and leave nothing."""
+        before = self.gtid
+        text = self.said("restore", *(argv or ("--at", moment())), "--yes", status=status)
+        assert (self.gtid, self.scratch_folders) == (before, [])
+        return text
+
+    def restart(self, *options: str, crash: bool = False) -> None:
+        assert self.server.process is not None
+        if not crash:
+            self.sql("SHUTDOWN")
+            self.server.process.wait()
+        self.server.stop()
+        self.server.socket.unlink(missing_ok=True)
+        _start(self.server, options)
+
+
+def _start(server: MariaDB | MySQL, options: tuple[str, ...]) -> None:
+    if isinstance(server, MySQL):
+        server.start(*options)
+    else:
+        server.options = options
+        server.start()
+
+
+@contextlib.contextmanager
+def logged_site(*options: str, zone: str = "UTC", mysql: bool = False) -> Iterator[LoggedSite]:
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hsb-", dir="/tmp")))
+        tool = stack.enter_context(Hasteward.at(folder, password="of the repository"))
+        cheap_repository(tool.repository, "of the repository")
+        # for the user of the scratch server
+        folder.chmod(0o755)
+        (folder / "tmp").chmod(0o1777)
+        (folder / "word").touch(0o600)
+        (folder / "word").write_text(PASSWORD)
+        (folder / "db").mkdir()
+        server = MySQL(folder / "db") if mysql else MariaDB(folder / "db", box=("env", f"TZ={zone}"))
+        stack.callback(server.stop)
+        _start(server, (*LOGGING, *options))
+        word = PASSWORD.replace("\\", "\\\\").replace("'", "''")
+        server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'; {CONTENT}", password="")
+        yield LoggedSite(server, tool)

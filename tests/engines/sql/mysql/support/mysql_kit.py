@@ -1,0 +1,98 @@
+"""A real MySQL for the tests (`tools/setup` puts 8.4 into `.tools/mysql`).
+
+HASTEWARD_MYSQL names the folder with the programs of another one.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+from local_servers import of_users
+
+from tests.engines.standalone.support import standalone_kit
+
+TOOLS = Path(__file__).parents[5] / ".tools" / "mysql"
+PROGRAMS = Path(os.environ.get("HASTEWARD_MYSQL") or TOOLS / "bin")
+needs_mysql = pytest.mark.skipif(not (PROGRAMS / "mysqld").exists(), reason="no MySQL: run tools/setup")
+
+
+class MySQL:
+    """A real server; its clients come before MariaDB's, which may be on its path too."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.path = folder / "bin"
+        self.path.mkdir()
+        for program in PROGRAMS.glob("my*"):
+            (self.path / program.name).symlink_to(program)
+        self.socket = folder / "s"
+        (folder / ".my.cnf").write_text(f"[client]\nsocket={self.socket}\n")
+        self.process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def prefix(self) -> tuple[str, ...]:
+        return ("env", f"HOME={self.folder}", f"PATH={self.path}:/usr/bin:/bin")
+
+    def start(self, *options: str) -> None:
+        """Start the server with these options of mysqld. The first start creates its data directory."""
+        words = [str(PROGRAMS / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
+        words += [f"--tmpdir={self.folder}", "--innodb-flush-method=nosync", "--innodb-doublewrite=OFF"]
+        words += ["--character-set-server=utf8mb4", "--collation-server=utf8mb4_0900_ai_ci"]  # as Oracle's
+        words += [f"--user={'root' if os.getuid() == 0 else os.environ['USER']}", "--secure-file-priv=NULL"]
+        with (self.folder / "log").open("wb") as log:
+            if not (self.folder / "data").exists():
+                initialize = [*words, "--initialize-insecure"]
+                subprocess.run(initialize, stdout=log, stderr=log, check=True, timeout=200)
+            self.socket.unlink(missing_ok=True)
+            more = [
+                "--skip-networking",
+                "--loose-mysqlx=OFF",
+                f"--socket={self.socket}",
+                "--innodb-flush-log-at-trx-commit=0",
+                "--sync-binlog=0",
+            ]
+            more += [f"--pid-file={self.folder / 'pid'}"]
+            self.process = subprocess.Popen([*words, *more, *options], stdout=log, stderr=log)
+        deadline = time.monotonic() + 120
+        while not self.socket.exists() and time.monotonic() < deadline:
+            assert self.process.poll() is None, (self.folder / "log").read_text()
+            time.sleep(0.1)
+
+    def run(
+        self, program: str, *options: str, text: str = "", password: str = standalone_kit.PASSWORD
+    ) -> str:
+        done = subprocess.run(
+            [str(PROGRAMS / program), "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
+            input=text.encode("utf-8", "surrogateescape"),
+            capture_output=True,
+            env=dict(os.environ) | {"MYSQL_PWD": password},
+            check=False,
+            timeout=100,
+        )
+        assert done.returncode == 0, done.stderr
+        return done.stdout.decode("utf-8", "backslashreplace")
+
+    def session(self, text: str) -> subprocess.Popen[bytes]:
+        """An idle client session that has run these statements."""
+        return standalone_kit.idle_after(text, str(PROGRAMS / "mysql"), self.socket)
+
+    def stop(self) -> None:
+        """Kill the server."""
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+
+    def sql(self, text: str, *, password: str = standalone_kit.PASSWORD) -> str:
+        return self.run("mysql", "--default-character-set=utf8mb4", "-NB", text=text, password=password)
+
+    def content(self, *schemas: str) -> str:
+        options = ["--skip-dump-date", "--routines", "--events", "--triggers", "--set-gtid-purged=OFF"]
+        return self.run("mysqldump", *options, "--databases", *schemas)
+
+    def schemas(self) -> list[str]:
+        """The schemas, without the system ones."""
+        return of_users(self.sql("SHOW DATABASES"))

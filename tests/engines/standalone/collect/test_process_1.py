@@ -1,0 +1,62 @@
+"""Scripts that run next to PostgreSQL leave it no child: as process 1 it takes a killed one for a crash."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from hasteward.kit import orphans
+from hasteward_sql import parallel
+from hasteward_sql.postgresql.collect import programs
+from hasteward_sql.postgresql.dump import stream
+from hasteward_sql.postgresql.restore import swap
+from hasteward_standalone.collect import servers
+
+SHELLS = [shell for shell in ("dash", "bash") if shutil.which(shell)]
+#: Sends the signal that the wrapper would, and ends late. The swap's second psql is left out.
+#: It first lets the script start its whole pipeline: a part that is forked later would miss the signal.
+SLOW = """#!/bin/sh
+[ "$PGAPPNAME" != ender ] || exit
+exec >/dev/null
+trap '' TERM
+sleep .5
+kill -TERM 0
+sleep .2
+: >"$0.ended"
+"""
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+@pytest.mark.parametrize(
+    ("script", "arguments", "program"),
+    [
+        pytest.param(programs._LIST_SCRIPT, ["", ""], "psql", id="versions"),
+        pytest.param(programs._LIST_SCRIPT, ["", "host"], "readlink", id="pg_wrapper"),
+        pytest.param(orphans._END, ["no-such-mark", "run"], "grep", id="orphans"),
+        pytest.param(parallel._SCRIPT, [], "nproc", id="cores"),
+        pytest.param(servers._VARIABLES, ["-", "SOME"], "cat", id="variables"),
+        pytest.param(stream._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
+        pytest.param(stream._IN_SNAPSHOT, ["echo snapshot >&5", "", "pg_dump"], "pg_dump", id="dump"),
+        pytest.param(swap._SCRIPT, ["db", "sql", "ender", "-W"], "psql", id="swap"),
+    ],
+)
+def test_a_terminated_script_waits_for_its_children(
+    shell: str, script: str, arguments: list[str], program: str, tmp_path: Path
+) -> None:
+    (tmp_path / program).write_text(SLOW, encoding="ascii")
+    (tmp_path / program).chmod(0o755)
+
+    subprocess.run(
+        [shell, "-c", script, "sh", *arguments],
+        env={"PATH": f"{tmp_path}:{os.environ['PATH']}", "SOME_FILE": "file"},
+        stdin=subprocess.DEVNULL,
+        start_new_session=True,
+        check=False,
+        timeout=60,
+    )
+
+    assert (tmp_path / f"{program}.ended").exists()

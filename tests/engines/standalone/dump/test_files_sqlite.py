@@ -1,0 +1,191 @@
+"""SQLite databases in a directory."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.verdict import VerdictResult
+
+from tests.engines.standalone.support import standalone_kit
+from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
+from tests.engines.standalone.support.files_kit import busybox, exported, texts, warned, write
+
+NAME = "data/it's #1?"
+
+
+@pytest.fixture
+def app(site: Path) -> Iterator[sqlite3.Connection]:
+    """An application whose only row is in the WAL."""
+    write(site, {"data/other": "saved"})
+    with closing(sqlite3.connect(site / NAME, isolation_level=None)) as connection:
+        connection.executescript(
+            "PRAGMA journal_mode=WAL; CREATE TABLE t (v); INSERT INTO t VALUES ('saved')"
+        )
+        yield connection
+
+
+def rows(path: Path) -> list[str]:
+    with closing(sqlite3.connect(path)) as connection:
+        return [row[0] for row in connection.execute("SELECT v FROM t")]
+
+
+def far_away(tmp_path: Path, *programs: str) -> Any:
+    """Like `busybox`, on another kernel: this machine does not reach its files."""
+    machine, cat = busybox(tmp_path, *programs), tmp_path / "busybox/cat"
+    cat.unlink()
+    cat.write_text('#!/bin/sh\ncase $1 in */boot_id) echo other ;; *) exec /bin/cat "$@" ;; esac\n')
+    cat.chmod(0o755)
+    return machine
+
+
+def test_a_database_in_use_comes_back_whole_and_without_a_wal(
+    either: Any, site: Path, app: sqlite3.Connection, tmp_path: Path
+) -> None:
+    (site / NAME).chmod(0o640)
+    either.backup()
+    assert either.reporter.warnings() == []
+    assert either.verify().result is VerdictResult.VERIFIED
+    tar = exported(either)
+    assert sorted(tar.getnames()) == [".", "./data", f"./{NAME}", "./data/other"]
+    (tmp_path / "exported").write_bytes(tar.extractfile(f"./{NAME}").read())
+    assert rows(tmp_path / "exported") == ["saved"]
+    app.execute("INSERT INTO t VALUES ('live')")
+
+    either.restore(include_path=("it*",))
+
+    assert sorted(path.name for path in (site / "data").iterdir()) == ["it's #1?", "other"]
+    assert (rows(site / NAME), (site / NAME).stat().st_mode & 0o777) == (["saved"], 0o640)
+    either.undo()
+    assert app.execute("SELECT count(*) FROM t").fetchone() == (2,)
+    assert (site / f"{NAME}-wal").exists()
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="other owners need root")
+@pytest.mark.parametrize("programs", [(), ("sqlite3", "setpriv")], ids=["python", "sqlite3"])
+def test_a_database_is_copied_whether_or_not_its_owner_reaches_it(
+    streamed: Any, site: Path, app: sqlite3.Connection, tmp_path: Path, programs: tuple[str, ...]
+) -> None:
+    app.execute("PRAGMA journal_mode=DELETE")
+    app.close()
+    streamed.via = far_away(tmp_path, *programs) if programs else streamed.via
+    os.chown(site / NAME, 65534, 65534)
+    (site / "data").chmod(0o700)
+
+    assert streamed.backup().sections == 2
+    os.chown(site / "data", 65534, 65534)
+    assert streamed.backup().sections == 2
+
+
+@pytest.mark.usefixtures("app")
+def test_without_sqlite_the_backup_and_the_restore_say_so(streamed: Any, site: Path, tmp_path: Path) -> None:
+    streamed.via = far_away(tmp_path)
+
+    streamed.backup()
+    streamed.restore(into=str(tmp_path / "copy"))
+
+    (warning,) = warned(streamed, "files.sqlite")
+    assert warning.startswith(f"{site}/{NAME} is not saved through SQLite, so it may be inconsistent")
+    assert warning.endswith("neither sqlite3 nor python3 is installed there")
+    assert f"may be inconsistent: {site}/{NAME}" in str(streamed.approval.plans[-1].notes)
+    assert rows(tmp_path / "copy" / NAME) == ["saved"]
+    with pytest.raises(InvalidInput, match="nothing was restored"):
+        streamed.restore(include_path=("*-wal",))
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="mounts and other owners need root")
+@pytest.mark.usefixtures("app")
+def test_the_host_copies_for_a_container_without_sqlite(streamed: Any, site: Path, tmp_path: Path) -> None:
+    (inside := tmp_path / "in side").mkdir()
+    mounted = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"')
+    streamed.via = standalone_kit.HostRef((*mounted, str(site), str(inside), *busybox(tmp_path).prefix))
+    streamed.options["path"] = (str(inside),)
+    for path in (files := set(site.rglob("*"))):
+        os.chown(path, 65534, 65534)
+    site.parent.chmod(0o700)
+
+    assert (streamed.backup().sections, streamed.reporter.warnings()) == (2, [])
+
+    assert {path: path.stat().st_uid for path in site.rglob("*")} == dict.fromkeys(files, 65534)
+    streamed.restore(into=str(tmp_path / "copy"))
+    assert rows(tmp_path / "copy" / NAME) == ["saved"]
+
+
+def test_a_database_without_a_copy_keeps_its_excluded_wal(either: Any, site: Path, tmp_path: Path) -> None:
+    """SQLite cannot open this one, so its copy fails."""
+    saved = {NAME: "SQLite format 3\0".ljust(512, "x"), f"{NAME}-wal": "saved"}
+    write(site, {**saved, "data/other-wal": "left out"})
+    either.options["exclude_path"] = ("*-wal", "*-shm")
+    either.backup()
+    assert len(warned(either, "files.sqlite")) == 1
+    assert "./data/other-wal" not in exported(either).getnames()
+    write(site, {f"{NAME}-wal": "live", f"{NAME}-shm": "live"})
+    live = texts(site)
+
+    either.restore()
+
+    assert texts(site) == {**saved, "data/other-wal": "left out"}
+    either.undo()
+    assert texts(site) == live
+    either.restore(into=str(tmp_path / "copy"))
+    assert texts(tmp_path / "copy") == saved
+
+
+@pytest.mark.usefixtures("app")
+def test_a_database_in_a_read_only_directory_comes_back(streamed: Any, site: Path) -> None:
+    for path in (site / NAME, site / "data"):
+        path.chmod(0o555)
+    streamed.backup()
+    (site / "data").chmod(0o755)
+    if os.getuid() == 0:
+        streamed.via = standalone_kit.HostRef(("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"))
+        os.chown(site.parent, 65534, 65534)
+
+    streamed.restore(into=str(copy := site.with_name("copy")), exclude_path=("other",))
+
+    assert [path.stat().st_mode & 0o777 for path in (copy / "data", *copy.glob("data/*"))] == [0o555] * 2
+    (copy / "data").chmod(0o755)
+    assert rows(copy / NAME) == ["saved"]
+
+
+#: ends without closing its databases; the small cache spills the open transaction into the file
+CRASH = """import os, sqlite3
+used = {name: sqlite3.connect(name, isolation_level=None) for name in ("closed", "wal", "alone", "hot")}
+used["alone"].execute("PRAGMA locking_mode=EXCLUSIVE")
+for name, database in used.items():
+    mode = "DELETE" if name == "hot" else "WAL"
+    database.executescript(f"PRAGMA journal_mode={mode}; CREATE TABLE t (v); INSERT INTO t VALUES ('saved')")
+used["closed"].close()
+used["hot"].executescript("PRAGMA cache_size=1; CREATE TABLE filler (v); BEGIN; UPDATE t SET v = 'unsure'")
+used["hot"].execute("INSERT INTO filler VALUES (zeroblob(1e6))")
+os._exit(0)
+"""
+
+
+@pytest.mark.parametrize("programs", [(), ("sqlite3",)], ids=["python", "sqlite3"])
+def test_a_backup_neither_recovers_a_database_nor_leaves_a_file_beside_it(
+    streamed: Any, site: Path, tmp_path: Path, programs: tuple[str, ...]
+) -> None:
+    subprocess.run([sys.executable, "-c", CRASH], cwd=site, check=True)
+    streamed.via = far_away(tmp_path, *programs) if programs else streamed.via
+    before = {path.name: path.read_bytes() for path in site.iterdir()}
+    assert {"wal-wal", "alone-wal", "hot-journal"} < before.keys()
+    assert b"unsure" in before["hot"], "only its journal can take this row back"
+
+    streamed.backup()
+
+    assert {path.name: path.read_bytes() for path in site.iterdir()} == before
+    assert streamed.reporter.warnings() == []
+    tar = exported(streamed)
+    for name in ("closed", "wal", "alone", "hot"):
+        (tmp_path / name).write_bytes(tar.extractfile(f"./{name}").read())
+        assert rows(tmp_path / name) == ["saved"]

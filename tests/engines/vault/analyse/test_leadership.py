@@ -1,0 +1,55 @@
+"""A leader is proven by its Raft configuration, and a majority by more than half of the voters."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward import Forbidden
+from hasteward_vault.analyse.verdict import Quorum, is_peer, lacks_token, leads
+
+from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
+
+
+@pytest.mark.parametrize(
+    ("voters", "reached", "text"),
+    [
+        (3, 3, "3 of 3 voters reached, 2 needed: may lose 1 more"),
+        (1, 1, "1 of 1 voter reached, 1 needed: may lose 0 more"),
+        (4, 2, "2 of 4 voters reached, 3 needed: the majority is lost"),
+    ],
+)
+def test_half_of_the_voters_is_no_majority(voters: int, reached: int, text: str) -> None:
+    assert str(Quorum(voters, reached)) == text
+
+
+def test_a_server_leads_only_if_its_configuration_marks_itself() -> None:
+    assert leads(claimant(0, peer(0, leader=True), peer(1)))
+    assert not leads(claimant(0, peer(0), peer(1, leader=True)))
+    assert not leads(server(0, active=True))
+
+
+@pytest.mark.parametrize(
+    ("name", "address", "of_pod", "same"),
+    [
+        ("bao-1", "elsewhere:8201", "", True),
+        ("4f2a", "bao-1.bao.vault.svc:8201", "", True),
+        ("4f2a", "bao-1:8201", "", True),
+        ("4f2a", "10.0.0.1:8201", "10.0.0.1", True),
+        ("4f2a", "[fd00::1]:8201", "fd00::1", True),
+        ("4f2a", "10.0.0.10:8201", "10.0.0.1", False),
+        ("bao-10", "bao-10.bao:8201", "", False),
+        ("4f2a", ":8201", "", False),
+    ],
+)
+def test_a_peer_is_recognized_by_its_whole_id_host_name_or_address(
+    name: str, address: str, of_pod: str, same: bool
+) -> None:
+    assert (
+        is_peer(peer(1, id=name, address=address), member(1, pod=pod(address=of_pod) if of_pod else FAILED))
+        is same
+    )
+
+
+def test_only_a_denial_is_blamed_on_the_token() -> None:
+    assert lacks_token(seen(member(0, raft=Forbidden("permission denied")), member(1)))
+    assert not lacks_token(seen(member(0, raft=FAILED)))
