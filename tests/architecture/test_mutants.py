@@ -40,17 +40,17 @@ TESTS = {
     ],
     "builtin.copy.rules": ["builtin/copy/test_rules.py", "builtin/copy/test_records.py"],
     "builtin.fleet.rules": ["builtin/fleet/test_rules.py", "builtin/fleet/test_facts.py"],
-    "builtin.operator.policies.promised": [
+    "builtin.operator.policies.scheduled_tasks": [
         "scheduling/test_promise.py",
         "builtin/operator/policies/test_rules.py",
     ],
-    "scheduling.verdict": ["scheduling/test_attention.py", "scheduling/test_attention_reasons.py"],
+    "scheduling.attention": ["scheduling/test_attention.py", "scheduling/test_attention_reasons.py"],
 }
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {
     "cnpg": "authority promotion",
-    "galera": "bootstrap components gtids hazard last_stop outage release standing verdict",
-    "vault": "__init__ survival verdict",
+    "galera": "authority bootstrap components fence_release gtids hazard last_stop outage standing",
+    "vault": "__init__ leadership survival",
 }
 #: The tenth mutant of every function. It is the same in each run, so no run fails by chance.
 SAMPLE = "*__mutmut_10"

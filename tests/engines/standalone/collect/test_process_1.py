@@ -36,7 +36,7 @@ sleep .2
     [
         pytest.param(programs._LIST_SCRIPT, ["", ""], "psql", id="versions"),
         pytest.param(programs._LIST_SCRIPT, ["", "host"], "readlink", id="pg_wrapper"),
-        pytest.param(orphans._END, ["no-such-mark", "run"], "grep", id="orphans"),
+        pytest.param(orphans._KILL_OTHER_STREAMS, ["no-such-mark", "run"], "grep", id="orphans"),
         pytest.param(parallel._SCRIPT, [], "nproc", id="cores"),
         pytest.param(servers._VARIABLES, ["-", "SOME"], "cat", id="variables"),
         pytest.param(stream._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
