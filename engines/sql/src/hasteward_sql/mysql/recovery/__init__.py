@@ -70,14 +70,17 @@ from hasteward_sql.mysql.target import preview
 
 __all__ = ["changes", "recover", "window"]
 
-#: each costs a read of the repository, so the window may begin earlier than it says
+#: How many dumps `window` examines. Each costs a read of the repository; the real window may begin earlier.
 _WINDOW_DUMPS = 14
 
 
 def window(
     context: EngineContext, _cluster: ClusterRef, server: Server, options: RecoveryOptions
 ) -> RecoveryWindow | None:
-    """From the oldest dump that the logs continue, until now."""
+    """Return the recoverable period: from the oldest dump that the binary logs continue, until now.
+
+    Return None for Galera and for releases that are too old for point-in-time recovery.
+    """
     if server.galera or server.release < OLDEST:
         return None
     logs = find_logs(context, server)
@@ -106,33 +109,35 @@ def window(
 def recover(
     context: EngineContext, cluster: ClusterRef, server: Server, options: RecoveryOptions
 ) -> PlannedRecovery:
-    """The scratch server runs where the client programs do; for a pod, on this machine."""
-    logs, target, restore = find_logs(context, server), options.target, options.restore
+    """Plan a recovery: choose a backup and the transactions to replay onto it in a scratch server.
+
+    Nothing is started yet. The scratch server will run where the client programs do; for a pod, on this
+    machine.
+    """
+    logs = find_logs(context, server)
+    target = options.target
+    restore = options.restore
     _check_request(logs, options)
-    doubts = _check_format(logs, force=restore.force if restore else options.force or not options.saves)
+    if restore:
+        force = restore.force
+    else:
+        force = options.force or not options.saves
+    doubts = _check_format(logs, force=force)
     base, route = choose_base(logs, options)
     route.doubts += doubts
     plan = Plan("", ())
     if options.saves:
-        wanted = restore.databases if restore else options.selection.databases
-        names = sorted(
-            name.lower() if server.lower_case == 1 else name for name in route.schemas if not is_ours(name)
-        )
-        if (missing := [name for name in wanted if name not in names]) or not names:
-            raise InvalidInput(
-                f"at that moment the server had no schema {', '.join(missing) or 'of a user'}",
-                hint=f"choose another moment, or a schema that it had: {some_of(names) or 'none'}",
-                code="restore.no_such_database",
-            )
+        names = _schemas_at_target(server, route, options)
     if restore:
-        names = [*filter(options.selection.holds, names)]
+        names = [name for name in names if options.selection.holds(name)]
         check_doubts(selected_doubts(route, options), restore)
         plan = preview(context, cluster, server, base, restore, schemas=names)
-    require_scratch_space(context, _room(base, route), beside=_host(server))
+    needed_bytes = _scratch_bytes(base, route)
+    require_scratch_space(context, needed_bytes, beside=_scratch_host(server))
     last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
     steps = (
         Step(
-            f"start a scratch {server.flavour} on {_host(server)} ({human(_room(base, route))})",
+            f"start a scratch {server.flavour} on {_scratch_host(server)} ({human(needed_bytes)})",
             Reversal.REVERSIBLE,
         ),
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
@@ -150,10 +155,28 @@ def recover(
     plan = replace(
         plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)
     )
-    return PlannedRecovery(plan, partial(_recovered, cluster, logs, base, route, options))
+    return PlannedRecovery(plan, partial(_run_recovery, cluster, logs, base, route, options))
+
+
+def _schemas_at_target(server: Server, route: ReplayRoute, options: RecoveryOptions) -> list[str]:
+    """Return the user's schemas at the end of the route. Raise InvalidInput if a requested one is missing."""
+    wanted = options.restore.databases if options.restore else options.selection.databases
+    names = [name for name in route.schemas if not is_ours(name)]
+    if server.lower_case == 1:
+        names = [name.lower() for name in names]
+    names.sort()
+    missing = [name for name in wanted if name not in names]
+    if missing or not names:
+        raise InvalidInput(
+            f"at that moment the server had no schema {', '.join(missing) or 'of a user'}",
+            hint=f"choose another moment, or a schema that it had: {some_of(names) or 'none'}",
+            code="restore.no_such_database",
+        )
+    return names
 
 
 def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
+    """Reject a malformed transaction id, a moment in the future, and a pod without ``--programs``."""
     target = options.target
     if logs.server.flavour is Flavour.MYSQL:
         is_id = is_transaction_id(target.before)
@@ -175,6 +198,7 @@ def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
 
 
 def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
+    """Raise Refused if the server logs only statements. With `force`, return that as a warning instead."""
     if log_format(logs) != "STATEMENT":
         return []
     text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
@@ -184,30 +208,40 @@ def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
     return [text]
 
 
-def _host(server: Server) -> HostRef:
+def _scratch_host(server: Server) -> HostRef:
+    """Return the host for the scratch server: that of the client programs, or this machine for a pod."""
     return server.place if isinstance(server.place, HostRef) else HostRef()
 
 
-def _room(base: RestoreSource, route: ReplayRoute) -> int:
-    """The logs are stored, and their rows need pages and indexes."""
+def _scratch_bytes(base: RestoreSource, route: ReplayRoute) -> int:
+    """Estimate the bytes that the scratch server needs.
+
+    The logs count three times: they are stored, and their rows need pages and indexes.
+    """
     return MYSQL.room(base.manifest) + 3 * route.length
 
 
 def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scratch: Server) -> None:
+    """Copy the events of the route to the scratch folder, if there is any transaction to replay."""
     if route.gtid:
         with closing(events_after(logs, base)) as events:
             store(logs.context, scratch, events, route)
 
 
 @contextmanager
-def _recovered(
+def _run_recovery(
     cluster: ClusterRef, logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, options: RecoveryOptions
 ) -> Iterator[RecoveredMariadb]:
-    context, live, catalog = logs.context, logs.server, catalog_of(base.manifest)
+    """Start a scratch server, load the `base` backup, replay the route, and yield the recovered server."""
+    context = logs.context
+    live = logs.server
+    catalog = catalog_of(base.manifest)
     # the server may have been upgraded since the dump, and its programs with it
     manifest = replace(base.manifest, server_version=live.version)
     programs = options.scratch.programs or programs_on_path(context, live) or MYSQL.programs(manifest)
-    with scratch_folder(context, programs, _room(base, route), beside=_host(live)) as location:
+    with scratch_folder(
+        context, programs, _scratch_bytes(base, route), beside=_scratch_host(live)
+    ) as location:
         try:
             scratch = start_like(
                 context, cluster, live, manifest=manifest, options=options.scratch, location=location

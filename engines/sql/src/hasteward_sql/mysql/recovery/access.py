@@ -33,23 +33,23 @@ class ObjectName(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        """As messages show it."""
+        """Return ``schema.name``."""
         return f"{self.schema}.{self.name}"
 
     def lower(self) -> ObjectName:
-        """For names whose case the server ignores."""
+        """Return the name in lower case, for comparisons in which the server ignores case."""
         return ObjectName(self.schema.lower(), self.name.lower())
 
 
 def object_name(selected: str, text: bytes) -> ObjectName:
-    """Read a `QUALIFIED` name, in a session that has `selected` this schema."""
+    """Parse ``name`` or ``schema.name``. `selected` is the session's default schema."""
     parts = [selected, *map(unquoted, _NAME.findall(text))]
     return ObjectName(parts[-2], parts[-1])
 
 
 @dataclass(slots=True)
 class TableAccess:
-    """What a statement, or the body of a program, uses."""
+    """The tables and routines that a statement, or the body of a stored program, uses."""
 
     #: includes the tables that are written
     reads: set[ObjectName] = field(default_factory=set)
@@ -64,7 +64,7 @@ class TableAccess:
 
     @property
     def written(self) -> set[ObjectName]:
-        """The tables of `writes`."""
+        """The tables that are inserted into, updated or deleted from."""
         return {table for _, table in self.writes}
 
     def include(self, other: TableAccess) -> None:
@@ -78,14 +78,21 @@ class TableAccess:
 
 @dataclass(slots=True)
 class _Clause:
-    """Where the reader is, within one pair of brackets."""
+    """The state of the SQL parser within one pair of parentheses."""
 
+    #: whether a comma is followed by another table, as in ``FROM a, b``
     lists_tables: bool = False
+    #: whether the next name is a table
     expects_table: bool = False
+    #: the kinds of write (INSERT, UPDATE, DELETE) that apply to the tables named here
     events: Sequence[str] = ()
 
     def take(self, previous: bytes, word: bytes, following: bytes) -> bool:
-        """Return whether `word` stands in the place of a table."""
+        """Advance the parser by one token, `word`, and return whether that token names a table.
+
+        `previous` and `following` are its neighbours. They tell a verb from ``FOR UPDATE`` or the function
+        ``REPLACE(``.
+        """
         is_function = following == b"(" and word != b"UPDATE"
         if word in _EVENTS and previous not in _NO_VERB_AFTER and not is_function:
             self.events = _EVENTS[word]
@@ -107,7 +114,11 @@ class _Clause:
 
 
 def find_access(selected: str, outlined: bytes) -> TableAccess:
-    """Read the `outline` of one or more statements."""
+    """Return the tables that SQL reads and writes, and the routines that it may call.
+
+    `outlined` is one or more statements without literals and comments (see `outline`). `selected` is the
+    session's default schema.
+    """
     access = TableAccess()
     clauses = [_Clause()]
     tokens = _TOKEN.findall(outlined)

@@ -5,79 +5,135 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from hasteward import EngineContext, LoggedChange, Warned
 from hasteward_sql.mysql.catalog import is_ours
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.recovery.log_events import ROWS, STATEMENTS, TABLE_ID_SIZE, TABLE_MAP, LogEvent
-from hasteward_sql.mysql.recovery.logs import find_logs
+from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.route import LogCursor, utc
 from hasteward_sql.mysql.recovery.row_counts import count_rows, mapped_table
 from hasteward_sql.mysql.recovery.statements import effects, outline
 from hasteward_sql.mysql.views import OUR_DROP
 
-#: a statement whose form is in so many transactions is an application's
-_ROUTINE = 5
+#: A form is the hash of a statement without its values. One that occurs this often is application traffic.
+_ROUTINE_COUNT = 5
+#: the form of the changes that are listed however often they occur
+_ALWAYS_LISTED = 0
 _VALUES = re.compile(rb'(?i)(?:[-?,.\s]|NULL|"(?:[^"\\]|\\.)*")+')
 
 
+class _ChangeKey(NamedTuple):
+    """One kind of change to one table within a transaction. `table` is "" for a whole schema."""
+
+    form: int
+    action: str
+    schema: str
+    table: str
+
+
 def changes(context: EngineContext, server: Server, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
-    """The hook. An UPDATE or DELETE that is logged as a statement has no count, so rare ones are listed."""
-    logs, start = find_logs(context, server), int(since.timestamp())
-    for first in reversed([*logs.sizes]):
-        if (begun := logs.begun(first)) < start:
-            break
-    else:
-        context.reporter.emit(Warned("changes.begin", f"the binary logs begin at {utc(begun)}"))
-    events = (event for file in logs.since(first) for event in logs.read(file))
-    forms: dict[int, list[tuple[int, LoggedChange]]] = {0: []}
-    for order, (form, change) in enumerate(_logged(events, logs.now, start, rows)):
-        alike = forms.setdefault(form if rows > 1 else 0, [])
-        if alike is forms[0] or len(alike) < _ROUTINE:
-            alike.append((order, change))
-    rare = [alike for form, alike in forms.items() if not form or len(alike) < _ROUTINE]
-    if len(rare) < len(forms):
+    """Return the destructive DDL, and the updates and deletes of at least `rows` rows, logged after `since`.
+
+    An UPDATE or DELETE that is logged as a statement has no row count. It is listed if its form is rare.
+    """
+    logs = find_logs(context, server)
+    start = int(since.timestamp())
+    events = _events_since(logs, start)
+    by_form: dict[int, list[tuple[int, LoggedChange]]] = {_ALWAYS_LISTED: []}
+    for order, (form, change) in enumerate(_logged_changes(events, logs.now, start, rows)):
+        group = form if rows > 1 else _ALWAYS_LISTED
+        similar = by_form.setdefault(group, [])
+        if group == _ALWAYS_LISTED or len(similar) < _ROUTINE_COUNT:
+            similar.append((order, change))
+
+    listed = []
+    has_omissions = False
+    for form, similar in by_form.items():
+        if form == _ALWAYS_LISTED or len(similar) < _ROUTINE_COUNT:
+            listed += similar
+        else:
+            has_omissions = True
+    if has_omissions:
         text = (
-            f"not listed: UPDATE and DELETE statements whose form occurs {_ROUTINE} times or more, as the"
-            " log has no count of their rows; --min-rows 1 lists them, and binlog_format=ROW counts"
+            f"not listed: UPDATE and DELETE statements whose form occurs {_ROUTINE_COUNT} times or more,"
+            " as the log has no count of their rows; --min-rows 1 lists them, and binlog_format=ROW counts"
         )
         context.reporter.emit(Warned("changes.uncounted", text))
-    return tuple(dict.fromkeys(change for _, change in sorted(entry for alike in rare for entry in alike)))
+    in_log_order = [change for _, change in sorted(listed)]
+    return tuple(dict.fromkeys(in_log_order))
 
 
-def _logged(
-    events: Iterable[LogEvent], now: int, start: int, least: int
+def _events_since(logs: BinaryLogs, start: int) -> Iterator[LogEvent]:
+    """Yield all events from the file that was current at time `start`. Warn if the logs begin later."""
+    for first_file in reversed(list(logs.sizes)):
+        created_at = logs.created_at(first_file)
+        if created_at < start:
+            break
+    else:
+        logs.context.reporter.emit(Warned("changes.begin", f"the binary logs begin at {utc(created_at)}"))
+    for file in logs.since(first_file):
+        yield from logs.read(file)
+
+
+def _logged_changes(
+    events: Iterable[LogEvent], now: int, start: int, min_rows: int
 ) -> Iterator[tuple[int, LoggedChange]]:
-    """Each with a hash of its form; 0 if it is to be listed however often it occurs."""
-    cursor, maps = LogCursor(now), {}
-    counts: dict[tuple[int, str, str, str], int | None] = {}
+    """Yield each destructive change that was committed from the time `start` on, with its statement's form.
+
+    Rows are added up by transaction and table; a count of None means that the log does not tell.
+    """
+    cursor = LogCursor(now)
+    table_maps = {}
+    counts: dict[_ChangeKey, int | None] = {}
     for event in events:
         if event.kind == TABLE_MAP:
-            maps[event.body[:TABLE_ID_SIZE]] = event.body
-        elif ROWS.get(event.kind, "INSERT") != "INSERT":
-            table_map = maps[event.body[:TABLE_ID_SIZE]]
-            names, _ = mapped_table(table_map)
-            key = (0, ROWS[event.kind], *names)
-            before, more = counts.get(key, 0), count_rows(event, table_map)
+            table_maps[event.body[:TABLE_ID_SIZE]] = event.body
+        elif event.kind in ROWS and ROWS[event.kind] != "INSERT":
+            table_map = table_maps[event.body[:TABLE_ID_SIZE]]
+            schema, table = mapped_table(table_map).names
+            key = _ChangeKey(_ALWAYS_LISTED, ROWS[event.kind], schema, table)
+            before = counts.get(key, 0)
+            more = count_rows(event, table_map)
             counts[key] = None if before is None or more is None else before + more
         elif event.kind in STATEMENTS:
-            counts |= dict.fromkeys(_of_statement(*event.statement()[1:]))
-        if cursor.take(event):
-            for (form, action, schema, table), rows in counts.items():
-                ours = is_ours(schema) or table.startswith("hasteward_")
-                if cursor.time >= start and not ours and (rows is None or rows >= least):
-                    time = datetime.fromtimestamp(int(cursor.time), UTC)  # so --at with it leaves it out
-                    subject = f"{schema}.{table}" if table else schema
-                    yield form, LoggedChange(cursor.gtid, time, action, subject, rows)
-            counts, maps = {}, {}
+            _, selected, text = event.statement()
+            counts |= dict.fromkeys(_statement_changes(selected, text))
+        ends_transaction = cursor.take(event)
+        if ends_transaction:
+            if cursor.time >= start:
+                yield from _transaction_changes(cursor, counts, min_rows)
+            counts = {}
+            table_maps = {}
 
 
-def _of_statement(selected: bytes, text: bytes) -> Iterator[tuple[int, str, str, str]]:
+def _transaction_changes(
+    cursor: LogCursor, counts: dict[_ChangeKey, int | None], min_rows: int
+) -> Iterator[tuple[int, LoggedChange]]:
+    """Yield the changes of the transaction that has just ended, except small ones and hasteward's own."""
+    for key, rows in counts.items():
+        if is_ours(key.schema) or key.table.startswith("hasteward_"):
+            continue
+        if rows is None or rows >= min_rows:
+            # Rounded down, so that --at with this time leaves the change out.
+            time = datetime.fromtimestamp(int(cursor.time), UTC)
+            subject = f"{key.schema}.{key.table}" if key.table else key.schema
+            yield key.form, LoggedChange(cursor.gtid, time, key.action, subject, rows)
+
+
+def _statement_changes(selected: bytes, text: bytes) -> Iterator[_ChangeKey]:
+    """Yield what a logged statement drops or overwrites. `selected` is its default schema.
+
+    An UPDATE, or a DELETE with WHERE, gets the hash of its form, by which routine traffic is recognised.
+    """
     if text[:6].upper() == b"INSERT" or text.startswith(f"DROP VIEW IF EXISTS {OUR_DROP}".encode()):
         return
     outlined = outline(text)
     for effect in effects(selected, outlined):
-        if effect[0] == "UPDATE" or (effect[0] == "DELETE" and re.search(rb"(?i)\bWHERE\b", outlined)):
-            yield hash((effect, _VALUES.sub(b"", outlined))), *effect
-        elif not re.fullmatch(r"CREATE \w+", effect[0]):
-            yield 0, *effect
+        action, schema, table = effect
+        if action == "UPDATE" or (action == "DELETE" and re.search(rb"(?i)\bWHERE\b", outlined)):
+            form = hash((effect, _VALUES.sub(b"", outlined)))
+            yield _ChangeKey(form, action, schema, table)
+        elif not re.fullmatch(r"CREATE \w+", action):
+            yield _ChangeKey(_ALWAYS_LISTED, action, schema, table)

@@ -21,7 +21,7 @@ _SAME_CLOCK = 5
 
 
 def dump_time(logs: BinaryLogs, manifest: Manifest) -> ServerTime:
-    """When the dump ran. If the manifest has only the client's time, this is an estimate."""
+    """Return when the dump ran, by the server's clock; an estimate if only the client's time is recorded."""
     catalog = catalog_of(manifest)
     if "server_time" in catalog:
         return catalog["server_time"]
@@ -33,18 +33,21 @@ def dump_time(logs: BinaryLogs, manifest: Manifest) -> ServerTime:
 
 
 def earliest(logs: BinaryLogs, manifest: Manifest) -> int:
-    """The first whole second after the dump."""
+    """Return the earliest time that this dump can be recovered to: the first whole second after its end."""
     return dump_time(logs, manifest)["finished"] + 1
 
 
 def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[RestoreSource]:
-    """Newest first, by the client's clock. Raises Refused, with the reasons, if there is none."""
+    """Yield the backups from which the binary logs lead to the target, newest first by the client's clock.
+
+    The search ends at backups older than the oldest log. Raise Refused, with the reasons, if none is usable.
+    """
     search = _BaseSearch(logs, options, read_identifiers(logs.context, logs.server))
-    begun = logs.begun(next(file for file, size in logs.sizes.items() if size))
+    logs_start = logs.created_at(next(file for file, size in logs.sizes.items() if size))
     for source in options.backups():
         if search.accepts(source):
             yield source
-        elif earliest(logs, source.manifest) <= begun and source.snapshot_id not in search.too_late:
+        elif earliest(logs, source.manifest) <= logs_start and source.snapshot_id not in search.too_late:
             break
     reasons = list(search.reasons)
     # a client whose clock is ahead dates a backup after a moment that the backup precedes
@@ -54,7 +57,8 @@ def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[Restore
         elif options.target.time and options.target.time.timestamp() < earliest(logs, source.manifest):
             break
     if not search.has_found:
-        why = "; ".join(reasons[:1] + reasons[1:][-2:]) or "there is none from before that moment"
+        first_and_last_two = reasons[:1] + reasons[1:][-2:]
+        why = "; ".join(first_and_last_two) or "there is none from before that moment"
         hint = "back up the whole server; recovery is possible from then on"
         if options.target.time or options.target.before:
             hint = f"choose a moment in the window that `doctor` shows\nif it shows none, {hint}"
@@ -73,10 +77,13 @@ class _BaseSearch:
     has_found: bool = False
 
     def accepts(self, source: RestoreSource) -> bool:
-        """Whether the logs lead from this backup to the target."""
+        """Return whether the binary logs lead from this backup to the target, and record the reason if not.
+
+        Also report to core whether the backup lies before or after the target.
+        """
         manifest, target = source.manifest, self.options.target
-        unfit = _unfit(manifest, target)
-        reason = unfit or _foreign(self.logs, manifest, self.identifiers)
+        unfit = _why_unfit(manifest, target)
+        reason = unfit or _why_not_continued(self.logs, manifest, self.identifiers)
         if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
             self.too_late.add(source.snapshot_id)
             self.options.flag_later(source.snapshot_id)
@@ -87,11 +94,16 @@ class _BaseSearch:
             self.options.flag_earlier(source.snapshot_id)
         if reason:
             self.reasons.append(f"{source.snapshot_id[:8]} {reason}")
-        self.has_found |= not reason
-        return not reason
+            return False
+        self.has_found = True
+        return True
 
     def _is_after(self, manifest: Manifest, moment: float, *, is_in_logs: bool) -> bool:
-        """If the manifest lacks the server's time, the events before its position tell."""
+        """Return whether the backup may contain changes made after `moment`.
+
+        If the manifest lacks the server's time but its position `is_in_logs`, the times of the events before
+        that position decide.
+        """
         catalog = catalog_of(manifest)
         if "server_time" in catalog or not is_in_logs:
             return moment < earliest(self.logs, manifest)
@@ -105,39 +117,51 @@ class _BaseSearch:
         return cursor.time >= int(moment)
 
 
-def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
+def _why_unfit(manifest: Manifest, target: RecoveryTarget) -> str:
+    """Return why the manifest alone rules this backup out as the base of a recovery, or ""."""
     catalog = catalog_of(manifest)
     if manifest.selected.databases or manifest.selected.exclude_databases:
         return "leaves out schemas"
     if not has_position(catalog):
         reason = catalog.get("no_position")
         return "has no position in the log" + (f" ({reason})" if reason else "")
-    if _holds(manifest, target.before):
+    if _contains_transaction(manifest, target.before):
         return f"holds {target.before} already"
     return ""
 
 
-def _holds(manifest: Manifest, transaction_id: str) -> bool:
+def _contains_transaction(manifest: Manifest, transaction_id: str) -> bool:
+    """Return whether the transaction was committed before the backup's position in the binary log."""
     catalog = catalog_of(manifest)
     if catalog["flavour"] == Flavour.MYSQL:
         return precedes(transaction_id, position_of(catalog))
-    held = by_domain(position_of(catalog)["gtid"]).get(transaction_id.partition("-")[0])
-    return held is not None and int(held.rpartition("-")[2]) >= int(transaction_id.rpartition("-")[2])
+    # A GTID of MariaDB is DOMAIN-SERVER-SEQUENCE.
+    domain = transaction_id.partition("-")[0]
+    last_gtid = by_domain(position_of(catalog)["gtid"]).get(domain)
+    if last_gtid is None:
+        return False
+    return int(last_gtid.rpartition("-")[2]) >= int(transaction_id.rpartition("-")[2])
 
 
-def _foreign(logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str]) -> str:
-    """File names and GTIDs repeat after RESET MASTER and on other servers. Containers change host names."""
+def _why_not_continued(logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str]) -> str:
+    """Return why this server's binary logs do not continue the backup, or "" if they do.
+
+    File names and GTIDs repeat after RESET MASTER and on other servers, so the server's identity and the
+    file's age are checked too. The host name is a last resort, because containers change it.
+    """
     position = position_of(catalog_of(manifest))
     file, offset = position["file"], int(position["offset"])
     ((server_id, hostname),) = logs.server.table(logs.context, "SELECT @@server_id, @@hostname")
-    same = bool(position["gtid"]) or hostname == position["hostname"]
+    is_same_server = bool(position["gtid"]) or hostname == position["hostname"]
     if comparable := identifiers.keys() & manifest.identity.keys():
-        same = all(identifiers[kind] == manifest.identity[kind] for kind in comparable)
-    same = same and catalog_of(manifest)["flavour"] == logs.server.flavour
-    if not same or int(server_id) != position["server_id"]:
+        is_same_server = all(identifiers[kind] == manifest.identity[kind] for kind in comparable)
+    is_same_server = is_same_server and catalog_of(manifest)["flavour"] == logs.server.flavour
+    if not is_same_server or int(server_id) != position["server_id"]:
         return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
     if not logs.sizes.get(file):
         return f"needs {file}, which was purged or removed"
-    if not logs.has_place(file, offset, position["gtid"]) or logs.begun(file) >= earliest(logs, manifest):
+    if not logs.has_position(file, offset, position["gtid"]) or logs.created_at(file) >= earliest(
+        logs, manifest
+    ):
         return f"does not fit {file}, which was cut or begun anew (RESET MASTER)"
     return ""

@@ -30,7 +30,7 @@ from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
 
 
 class _Flaws(NamedTuple):
-    """What an older base may do better, the worst first."""
+    """The drawbacks of a base backup that an older one may avoid. Compares as a tuple, the worst first."""
 
     #: no dump has kept data, so an undo replays only onto a dump from before its restore
     lacks_kept_data: bool
@@ -41,6 +41,8 @@ class _Flaws(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Candidate:
+    """A backup that could be the base of the recovery, with the replay that would follow it."""
+
     base: RestoreSource
     route: ReplayRoute
     flaws: _Flaws
@@ -49,21 +51,27 @@ class _Candidate:
 
 
 def choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
-    """The newest base with the least flaws."""
+    """Return the newest backup with the fewest flaws, and the part of the logs to replay onto it."""
     bases = usable_dumps(logs, options)
-    best = _candidate(logs, next(bases), options)
+    best = _assess_base(logs, next(bases), options)
     with suppress(Refused):  # older logs need not be whole
-        while any(best.flaws) and (base := next(bases, None)):
+        while any(best.flaws):
+            base = next(bases, None)
+            if not base:
+                break
             if _has_same_doubts(logs, base, best):
                 continue
-            older = _candidate(logs, base, options)
+            older = _assess_base(logs, base, options)
             if older.flaws < best.flaws:
                 best = older
     return best.base, best.route
 
 
 def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
-    """Spares reading days of logs for a table that is written during every backup."""
+    """Return whether the older `base` starts with all the doubtful tables of `best`, and so is no better.
+
+    This avoids reading days of logs for a table that is written during every backup.
+    """
     if best.flaws.lacks_kept_data or best.flaws.has_migration:
         return False
     if best.flaws.lacks_rows and not lacks_rows(catalog_of(base.manifest)):
@@ -71,14 +79,19 @@ def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) ->
     return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
 
 
-def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
+def _assess_base(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
+    """Read the logs from this backup to the target, and rate the backup as a base.
+
+    The logs are read again with the dump's triggers, views and routines if logged statements may spread doubt
+    through them.
+    """
     start = read_start(logs, base)
     first_doubts = set(start.tracker.doubts)
-    route = _route(logs, base, options, start)
+    route = _read_route(logs, base, options, start)
     # with MIXED, the server logs a statement only if its programs give the same values again
     is_suspect = route.tracker.ever_doubted or log_format(logs) != "MIXED"
     if start.needs_programs or (route.tracker.has_statements and is_suspect):
-        route = _route(logs, base, options, read_start(logs, base, with_programs=True))
+        route = _read_route(logs, base, options, read_start(logs, base, with_programs=True))
     doubts = selected_doubts(route, options, only_of_base=True)
     flaws = _Flaws(
         lacks_kept_data=not route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]),
@@ -110,7 +123,7 @@ def revised_route(
         start.tracker.relatives.update(relatives)
         for table, doubt in relatives.items():
             start.tracker.add(table, doubt)
-        return _route(logs, base, options, start)
+        return _read_route(logs, base, options, start)
 
     if skipped or (route.tracker.has_statements and route.tracker.ever_doubted):
         route = route_with({})
@@ -122,16 +135,21 @@ def revised_route(
     ]
     relatives: dict[ObjectName, TableDoubt] = {}
     # statements can carry the doubt from these relatives to the parents of others
-    while (found := doubted_relatives(route.tracker, references)).keys() - relatives.keys():
-        relatives = found | relatives
+    while True:
+        current = doubted_relatives(route.tracker, references)
+        if current.keys() <= relatives.keys():
+            return route
+        relatives = current | relatives
         route = route_with(relatives)
-    return route
 
 
 def selected_doubts(
     route: ReplayRoute, options: RecoveryOptions, *, only_of_base: bool = False
 ) -> list[DoubtEntry]:
-    """The doubts about the tables that are asked for."""
+    """Return the requested tables whose rows may be wrong after the replay.
+
+    `only_of_base` keeps only the doubts that the backup causes, which another backup may avoid.
+    """
     doubts = route.tables_in_doubt(only_of_base=only_of_base)
     if options.restore is None:
         return [doubt for doubt in doubts if not options.compares or options.selection.holds(doubt["schema"])]
@@ -142,9 +160,10 @@ def selected_doubts(
     ]
 
 
-def _route(
+def _read_route(
     logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
 ) -> ReplayRoute:
+    """Read the events after the backup, and return the part of them that leads to the target."""
     with closing(events_after(logs, base)) as events:
         return find_route(
             events,
@@ -157,11 +176,11 @@ def _route(
 
 
 def log_format(logs: BinaryLogs) -> str:
-    """The format in which new sessions log."""
+    """Return the global ``binlog_format``, in which new sessions log."""
     return variables(logs.context, logs.server, "binlog_format")["binlog_format"]
 
 
 def events_after(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
-    """All that was logged after the position of the backup."""
+    """Yield all events that were logged after the position of the backup."""
     position = position_of(catalog_of(base.manifest))
     return logs.chain(position["file"], int(position["offset"]), position["gtid"])

@@ -19,7 +19,7 @@ from hasteward_sql.mysql.recovery.volatility import may_be_volatile
 
 @dataclass(frozen=True, slots=True)
 class TableDoubt:
-    """Why a table may differ. `reason` has no value of a row."""
+    """Why a recovered table may differ from the original. `reason` never quotes row data."""
 
     reason: str
     #: whether the backup is the cause, so that an older backup may avoid the doubt
@@ -32,7 +32,9 @@ class TableDoubt:
     outlasts_rows: bool = False
 
     def joined(self, later: TableDoubt) -> TableDoubt:
-        """Both doubts as one. The first reason stays, and every missing object is named."""
+        """Merge a later doubt about the table into this one, keeping the first reason and all missing
+        keys.
+        """
         also_lacking = [entry for entry in later.lacking if entry not in self.lacking]
         are_columns_known = self.columns and later.columns
         return replace(
@@ -46,7 +48,7 @@ class TableDoubt:
 
 @dataclass(slots=True)
 class DoubtTracker:
-    """Is shown the changes of a replay, in their order."""
+    """Tracks which tables a replay may leave with wrong rows. It is fed the logged changes in order."""
 
     programs: StoredPrograms = field(default_factory=StoredPrograms)
     lower_case: bool = False
@@ -74,29 +76,32 @@ class DoubtTracker:
     _empty: set[ObjectName] = field(default_factory=set)
 
     def name(self, schema: str, table: str) -> ObjectName:
-        """The name as the server compares it."""
+        """Return a table's name as the server compares it: in lower case if the server ignores case."""
         name = ObjectName(schema, table)
         return name.lower() if self.lower_case else name
 
     def is_temporary(self, table: ObjectName) -> bool:
-        """Whether only temporary tables have had this name."""
+        """Return whether only temporary tables have had this name."""
         return table in self._temporary and table not in self.permanent
 
     def add(self, table: ObjectName, doubt: TableDoubt) -> None:
-        """Put a table in doubt."""
+        """Record that a table's rows may be wrong, merging with any earlier doubt about it."""
         if earlier := self.doubts.get(table):
             doubt = earlier.joined(doubt)
         self.doubts = {**self.doubts, table: doubt}
         self.ever_doubted.add(table)
 
     def take_rows(self, schema: str, table: str) -> None:
-        """Follow a write that is logged as rows."""
+        """Record a write in row format: the table is in use and no longer known to be empty."""
         name = self.name(schema, table)
         self._empty.discard(name)
-        self._use([name])
+        self._mark_used([name])
 
     def take_statement(self, selected: bytes, text: bytes, transaction: str) -> None:
-        """Follow a statement of the transaction with this id."""
+        """Update the doubts for one logged statement.
+
+        `selected` is its default schema, and `transaction` the id that the reasons quote.
+        """
         if text in {b"BEGIN", b"COMMIT"}:
             return
         if is_write(text) and not self._may_matter(text):
@@ -106,19 +111,19 @@ class DoubtTracker:
         change = self.read(selected, text)
         if change.verb == "ALTER":
             self._drop_lacking(change.tables[0], text, transaction)
-            self._alter(change, transaction)
+            self._track_alter(change, transaction)
         elif change.verb != "WRITE":
             self._create_or_remove(change)
         if change.verb == "WRITE" or change.access.writes:
-            self._write(change, transaction)
+            self._track_write(change, transaction)
         self._copy_definition(change)
-        self._refer(change)
-        self._use(change.tables)
+        self._track_foreign_keys(change)
+        self._mark_used(change.tables)
         for old, new in change.renames:
             self._rename(old, new)
 
     def take_failure(self, selected: bytes, text: bytes, reason: str) -> bool:
-        """Follow a statement that has changed only some of its rows. False if its tables are not known."""
+        """Put in doubt the tables of a write that failed halfway. Return False if they cannot be told."""
         change = self.read(selected, text)
         if change.verb != "WRITE" or not change.access.writes:
             return False
@@ -137,14 +142,16 @@ class DoubtTracker:
         return change
 
     def _may_matter(self, write: bytes) -> bool:
+        """Return whether a write could affect the tracked state, so that it is worth the cost of parsing."""
         # older servers log the loss of a MEMORY table's rows as a DELETE
         may_be_loss = self.used_since_restart is not None and write.startswith(b"DELETE FROM `")
         return bool(self.doubts) or self.programs.has_volatile or may_be_loss or may_be_volatile(write)
 
-    def _write(self, change: TableChange, transaction: str) -> None:
+    def _track_write(self, change: TableChange, transaction: str) -> None:
+        """Put the written tables in doubt if the statement is not deterministic or reads a table in doubt."""
         access = self.programs.reach(change.access)
         self._empty.clear()
-        self._use(access.written)
+        self._mark_used(access.written)
         if access.spares_parents:
             self.spared |= access.written
         if access.volatile:
@@ -159,7 +166,11 @@ class DoubtTracker:
             self.add(table, doubt)
 
     def _drop_lacking(self, table: ObjectName, statement: bytes, transaction: str) -> None:
-        """A dropped key is no longer missing. The rows stay in doubt: they were written without it."""
+        """Handle an ALTER that drops a key which could not be created from the backup.
+
+        The statement is recorded without that DROP, which would fail in the replay. The key no longer counts
+        as missing, but the rows stay in doubt: they were written without it.
+        """
         doubt = self.doubts.get(table)
         if doubt is None:
             return
@@ -172,7 +183,12 @@ class DoubtTracker:
                 statement = self.shortened_alters[transaction] = shortened
         self.doubts = {**self.doubts, table: replace(doubt, lacking=tuple(still_lacking))}
 
-    def _alter(self, change: TableChange, transaction: str) -> None:
+    def _track_alter(self, change: TableChange, transaction: str) -> None:
+        """Put a table in doubt if an ALTER fills a new column with values that the log does not hold.
+
+        After a column rename or a partition exchange, an existing doubt covers all columns of all tables
+        involved.
+        """
         table = change.tables[0]
         if table not in self._empty:
             for column, cause in change.filled.items():
@@ -185,6 +201,7 @@ class DoubtTracker:
                     self.add(partner, replace(self.doubts[source], columns=frozenset()))
 
     def _create_or_remove(self, change: TableChange) -> None:
+        """Clear the doubts of tables that are created, truncated or dropped: they are known to be empty."""
         tables = set(change.tables)
         if change.is_temporary:
             self._temporary |= tables
@@ -200,18 +217,23 @@ class DoubtTracker:
             schema = change.tables[0].schema
             tables = {table for table in self.permanent.union(self.doubts) if table.schema == schema}
         for table in tables:
-            self._clear(table)
+            self._clear_doubt(table)
             self._empty.add(table)
             if change.verb != "TRUNCATE":
                 self.programs.drop(table)
 
     def _copy_definition(self, change: TableChange) -> None:
+        """Pass a doubt on through CREATE TABLE ... LIKE if the template lacks keys, as the copy does too."""
         doubt = self.doubts.get(change.template) if change.template else None
         if doubt and doubt.lacking:
             self.add(change.tables[0], doubt)
 
-    def _refer(self, change: TableChange) -> None:
-        """A foreign key to other values cascades to other rows, and the log has no cascades."""
+    def _track_foreign_keys(self, change: TableChange) -> None:
+        """Record new foreign keys, and put the child in doubt if the referenced columns are in doubt.
+
+        With different parent values, cascades reach different child rows, and the log does not record
+        cascades.
+        """
         for parent, columns in change.references:
             self.references.add((change.tables[0], parent))
             doubt = self.doubts.get(parent)
@@ -221,22 +243,25 @@ class DoubtTracker:
             self.add(change.tables[0], TableDoubt(reason, doubt.is_of_base, outlasts_rows=True))
 
     def _rename(self, old: ObjectName, new: ObjectName) -> None:
+        """Move the doubt, the triggers and all other state of a renamed table to its new name."""
         self.renames.add((old, new))
         doubt = self.doubts.get(old)
-        self._clear(old)
+        self._clear_doubt(old)
         if doubt:
             self.add(new, doubt)
         self._empty -= {old, new}
         self.permanent.add(new)
         self.programs.rename(old, new)
         if old in (self.used_since_restart or ()):
-            self._use([new])
+            self._mark_used([new])
 
-    def _clear(self, table: ObjectName) -> None:
+    def _clear_doubt(self, table: ObjectName) -> None:
+        """Remove a table's doubt. The mapping is replaced, because callers keep earlier versions of it."""
         self.relatives.discard(table)
         if table in self.doubts:
             self.doubts = {name: doubt for name, doubt in self.doubts.items() if name != table}
 
-    def _use(self, tables: Iterable[ObjectName]) -> None:
+    def _mark_used(self, tables: Iterable[ObjectName]) -> None:
+        """Record that the log names these tables after a restart, which matters for MEMORY tables."""
         if self.used_since_restart is not None:
             self.used_since_restart.update(tables)

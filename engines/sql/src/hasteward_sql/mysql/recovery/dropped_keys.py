@@ -17,7 +17,10 @@ _IDLE_CLAUSE = b"LOCK = DEFAULT "
 
 
 def without_drop(statement: bytes, key: LackingEntry) -> bytes:
-    """Return the ALTER TABLE or DROP INDEX of the key's table; unchanged if it does not drop the key."""
+    """Return an ALTER TABLE or DROP INDEX in which the DROP of `key`, if any, is replaced by a no-op.
+
+    The scratch server lacks that key, so dropping it would fail the replay.
+    """
     for drop in _DROP.finditer(statement):
         if _drops(drop, key):
             if drop["on_table"]:
@@ -27,6 +30,7 @@ def without_drop(statement: bytes, key: LackingEntry) -> bytes:
 
 
 def _drops(drop: re.Match[bytes], key: LackingEntry) -> bool:
+    """Return whether this DROP clause refers to `key`, by both name and kind."""
     name = unquoted(drop["name"] or b"PRIMARY")
     if f"{key['table']}.{name}".lower() != key["name"].lower():
         return False

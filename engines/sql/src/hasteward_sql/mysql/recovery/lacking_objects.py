@@ -11,7 +11,10 @@ from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 
 
 def doubt_owners(tracker: DoubtTracker, skipped_objects: Iterable[SkippedObject]) -> None:
-    """Add the doubts to a tracker that has not seen the log yet."""
+    """Put in doubt the tables whose indexes or constraints were skipped when the backup was loaded.
+
+    `tracker` must not have seen the log yet.
+    """
     for skipped in skipped_objects:
         reason = f"the backup's {skipped.kind} {skipped.name} cannot be created ({skipped.reason})"
         for table in _owners(tracker, skipped):
@@ -33,7 +36,10 @@ def doubt_owners(tracker: DoubtTracker, skipped_objects: Iterable[SkippedObject]
 
 
 def _owners(tracker: DoubtTracker, skipped: SkippedObject) -> list[ObjectName]:
-    """A key is named TABLE.KEY, and both parts may contain dots."""
+    """Return the tables that a skipped key may belong to, or the skipped view itself.
+
+    A key is named TABLE.KEY, and both parts may contain dots, so several tables can match.
+    """
     name = tracker.name(skipped.database, skipped.name)
     if skipped.kind == "view":
         return [name]

@@ -60,7 +60,11 @@ class MysqlTransaction(NamedTuple):
 
 
 class LogEvent(NamedTuple):
-    """`data` is all of it, and `body` lies between header and checksum. It ends at `end` in `file`."""
+    """One event of a binary log.
+
+    `data` is all its bytes, and `body` the part between header and checksum. It ends at offset `end` of
+    `file`.
+    """
 
     kind: int
     time: int
@@ -71,13 +75,15 @@ class LogEvent(NamedTuple):
     transaction: MysqlTransaction | None = None
 
     def with_body(self, body: bytes, kind: int = 0) -> bytes:
-        """The `data` of a changed event."""
-        time, _, server, length, *rest = HEADER.unpack_from(self.data)
-        data = HEADER.pack(time, kind or self.kind, server, length + len(body) - len(self.body), *rest) + body
-        return data + zlib.crc32(data).to_bytes(4, "little")[: length - HEADER.size - len(self.body)]
+        """Return this event's bytes with another body, length and checksum. A `kind` of 0 keeps its type."""
+        time, _, server_id, length, end, flags = HEADER.unpack_from(self.data)
+        new_length = length + len(body) - len(self.body)
+        data = HEADER.pack(time, kind or self.kind, server_id, new_length, end, flags) + body
+        checksum_size = length - HEADER.size - len(self.body)  # 0 in a log without checksums
+        return data + zlib.crc32(data).to_bytes(4, "little")[:checksum_size]
 
     def changed(self, body: bytes, kind: int) -> LogEvent:
-        """Return another event for the same place in the log."""
+        """Return a copy of this event with another body and type, at the same position in the log."""
         return self._replace(kind=kind, body=body, data=self.with_body(body, kind))
 
     def with_flags(self, flags: int) -> LogEvent:
@@ -88,7 +94,7 @@ class LogEvent(NamedTuple):
 
     @property
     def gtid(self) -> str:
-        """Of the event that opens a transaction."""
+        """The id of the transaction that this GTID event opens."""
         if self.transaction:
             return self.transaction.id
         server, number, domain = struct.unpack_from("<5xI10xQI", self.data)
@@ -96,7 +102,7 @@ class LogEvent(NamedTuple):
 
     @property
     def standalone(self) -> bool:
-        """Of a `GTID`: whether a single statement follows, without a commit."""
+        """Whether this GTID event is followed by a single statement without a commit."""
         if self.transaction:
             return self.transaction.standalone
         _number, _domain, flags = struct.unpack_from("<QIB", self.body)
@@ -110,44 +116,50 @@ class LogEvent(NamedTuple):
 
     @property
     def seconds(self) -> int:
-        """Of `STATEMENTS`: how long it ran."""
+        """How long the statement of this event ran."""
         return int(_STATEMENT.unpack_from(self.body)[1])
 
     @property
     def error(self) -> int:
-        """Of `STATEMENTS`: the number of the error that it ended with, or 0."""
+        """The number of the error that the statement of this event ended with, or 0."""
         return int(_STATEMENT.unpack_from(self.body)[3])
 
     @property
-    def earlier(self) -> dict[str, str]:
-        """Of a `GTID_LIST`: by domain, the last transaction of the files before."""
-        listed = self.body[4 : 4 + 16 * int.from_bytes(self.body[:3], "little")]
-        return {str(gtid[0]): "-".join(map(str, gtid)) for gtid in struct.iter_unpack("<IIQ", listed)}
+    def earlier_gtids(self) -> dict[str, str]:
+        """The last GTID of each domain in the preceding files, as this GTID_LIST event lists them."""
+        count = int.from_bytes(self.body[:3], "little")
+        entries = struct.iter_unpack("<IIQ", self.body[4 : 4 + 16 * count])
+        return {str(domain): f"{domain}-{server}-{number}" for domain, server, number in entries}
 
     def statement(self) -> tuple[bytes, bytes, bytes]:
-        """Of `STATEMENTS`: all that precedes the text, the selected schema, and the text."""
-        _, _, named, _, variables = _STATEMENT.unpack_from(self.body)
-        end = _STATEMENT.size * (1 + (self.kind == LOAD)) + variables + named + 1
-        head, text = self.body[:end], self.body[end:]
-        return head, head[-named - 1 : -1], inflated(text) if self.kind == COMPRESSED else text
+        """Split a statement event into all bytes before the SQL, the default schema, and the SQL."""
+        _, _, schema_length, _, variables_length = _STATEMENT.unpack_from(self.body)
+        fixed_length = 2 * _STATEMENT.size if self.kind == LOAD else _STATEMENT.size
+        text_start = fixed_length + variables_length + schema_length + 1  # a NUL ends the schema
+        head, text = self.body[:text_start], self.body[text_start:]
+        schema = head[-schema_length - 1 : -1]
+        return head, schema, inflated(text) if self.kind == COMPRESSED else text
 
     @property
     def invoker(self) -> tuple[str, str] | None:
-        """Of `STATEMENTS`: who ran it, if that matters to its effect."""
-        found = re.match(_INVOKER, self.body[_STATEMENT.size :])
-        return (found[1][1:].decode(), found[2][1:].decode()) if found else None
+        """The user and host that ran this statement; None unless logged because it affects the result."""
+        match = re.match(_INVOKER, self.body[_STATEMENT.size :])
+        return (match[1][1:].decode(), match[2][1:].decode()) if match else None
 
 
 def packed_number(data: bytes, at: int) -> tuple[int, int]:
-    """Return the number at `at`, and the place after it. None that we read needs more than two bytes."""
+    """Read the length-encoded integer at offset `at`, and return it with the offset after it.
+
+    It is one byte, or a marker and two bytes. The longer forms do not occur in the fields that are read.
+    """
     return (data[at], at + 1) if data[at] <= _ONE_BYTE_MAX else (data[at + 1] | data[at + 2] << 8, at + 3)
 
 
 def inflated(data: bytes) -> bytes:
-    """What ``log_bin_compress`` has compressed."""
+    """Decompress what ``log_bin_compress`` wrote: a header byte, the original length, and zlib data."""
     return zlib.decompress(data[1 + (data[0] & 7) :])
 
 
 def by_domain(position: str) -> dict[str, str]:
-    """The GTIDs of a position."""
+    """Split a MariaDB position such as ``0-1-42,1-2-7`` into its GTIDs, keyed by replication domain."""
     return {gtid.partition("-")[0]: gtid for gtid in position.split(",") if gtid}

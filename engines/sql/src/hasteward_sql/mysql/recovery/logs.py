@@ -66,14 +66,17 @@ def log_program(server: Server) -> str:
 
 
 def broken(what: str) -> Refused:
-    """The refusal of logs that lack something."""
+    """Return the error for binary logs that are incomplete; `what` describes the damage."""
     hint = "recover to an earlier moment; a new backup makes later ones possible"
     return Refused(f"the binary logs are not complete: {what}", hint=hint, code="recovery.log_broken")
 
 
 @dataclass(frozen=True, slots=True)
 class BinaryLogs:
-    """The `sizes` of the files, oldest first, hold all that was committed before the server's time `now`."""
+    """The binary log files of a server.
+
+    `sizes` lists them oldest first. Up to these sizes, they hold all commits before the server's time `now`.
+    """
 
     context: EngineContext
     server: Server
@@ -82,12 +85,12 @@ class BinaryLogs:
     #: by how many seconds the server's clock is ahead of ours
     ahead: int = 0
 
-    def begun(self, file: str) -> int:
-        """When the server created this file."""
+    def created_at(self, file: str) -> int:
+        """Return the Unix time at which the server created this file."""
         with contextlib.closing(self.read(file)) as events:
             return next(events).time
 
-    def has_place(self, file: str, offset: int, gtids: str) -> bool:
+    def has_position(self, file: str, offset: int, gtids: str) -> bool:
         """Return whether the file reaches `offset`, with these GTIDs where the server can tell them."""
         if self.server.flavour is Flavour.MYSQL:
             return offset <= self.sizes[file]
@@ -95,12 +98,18 @@ class BinaryLogs:
         return by_domain(logged.strip()) == by_domain(gtids)
 
     def since(self, file: str) -> list[str]:
-        """This file, and all later ones."""
-        return [*self.sizes][[*self.sizes].index(file) :]
+        """Return the names of this log file and of all later ones."""
+        files = list(self.sizes)
+        return files[files.index(file) :]
 
     def chain(self, first: str, offset: int, position: str) -> Generator[LogEvent]:
-        """All events from a place whose GTIDs are `position`. Each file must begin where the last ended."""
-        state, previous = by_domain(position), None
+        """Yield all events from `offset` in the file `first`, where the GTIDs are `position`.
+
+        Raise Refused unless each file begins where the previous one ended, or transactions would be lost
+        silently.
+        """
+        last_gtids = by_domain(position)
+        previous = None
         for file in self.since(first):
             with contextlib.closing(self.read(file, offset if file == first else len(MAGIC))) as events:
                 for event in events:
@@ -110,38 +119,49 @@ class BinaryLogs:
                         previous = event
                     elif event.kind == GTID:
                         gtid = event.gtid
-                        state[gtid.partition("-")[0]] = gtid
-                    elif event.kind == GTID_LIST and (lost := event.earlier.items() - state.items()):
-                        raise broken(
-                            f"a file before {file} is missing or cut, with transaction {min(lost)[1]}"
-                        )
+                        last_gtids[gtid.partition("-")[0]] = gtid
+                    elif event.kind == GTID_LIST:
+                        _check_gtid_list(event, last_gtids)
                     yield event
 
     def read(self, file: str, at: int = len(MAGIC)) -> Generator[LogEvent]:
-        """The format of a file, and its events from `at`, with their positions and checksums compared."""
+        """Yield a file's FORMAT event and its events from offset `at`, verified and in MariaDB's shape."""
         with contextlib.closing(self._read(file, at)) as events:
             yield from translated(events) if self.server.flavour is Flavour.MYSQL else events
 
     def _read(self, file: str, at: int) -> Generator[LogEvent]:
-        size, summed = self.sizes[file], None
+        """Parse a file's events from offset `at`. Raise Refused at a wrong position, checksum or size."""
+        size = self.sizes[file]
+        has_checksums = None  # unknown until the FORMAT event is read
         with self._open(file, at) as stream:
             stream.read(len(MAGIC))
-            while (at < size or summed is None) and len(data := stream.read(HEADER.size)) == HEADER.size:
+            while at < size or has_checksums is None:
+                data = stream.read(HEADER.size)
+                if len(data) != HEADER.size:
+                    break
                 time, kind, _, length, end, _ = HEADER.unpack(data)
                 data += stream.read(max(0, length - HEADER.size))
                 if len(data) != length:
                     break
-                summed = data[_CHECKSUM_KIND] == 1 if kind == FORMAT else summed
+                if kind == FORMAT:
+                    has_checksums = data[_CHECKSUM_KIND] == 1
                 # the opening events are sent for any offset; newer servers may leave positions out
-                at += length if end or kind not in {FORMAT, ENCRYPTION} else 0
-                if (end and end != at % 2**32) or (summed and zlib.crc32(data) != _CRC_RESIDUE):
+                if end or kind not in {FORMAT, ENCRYPTION}:
+                    at += length
+                is_misplaced = end and end != at % 2**32
+                if is_misplaced or (has_checksums and zlib.crc32(data) != _CRC_RESIDUE):
                     raise broken(f"{file} is damaged before position {at}")
-                yield LogEvent(kind, time, data, data[HEADER.size : -4 if summed else None], file, at)
-        if at != size or summed is None:
+                body_end = -4 if has_checksums else None
+                yield LogEvent(kind, time, data, data[HEADER.size : body_end], file, at)
+        if at != size or has_checksums is None:
             raise broken(f"{file} is cut at position {at}")
 
     @contextlib.contextmanager
     def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
+        """Yield a stream of the log file from offset `at`, which a thread fetches from the server.
+
+        A failed fetch raises Refused if the server cannot send the file, and otherwise Untried.
+        """
         server = self.server
         reading, writing = os.pipe()
         options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
@@ -167,22 +187,33 @@ class BinaryLogs:
         try:
             fetched.result()
         except RunFailed as error:
-            said = error.message.partition("reading packet from server: ")[2]
-            if said.startswith("Cannot replicate anonymous transaction"):
+            server_error = error.message.partition("reading packet from server: ")[2]
+            if server_error.startswith("Cannot replicate anonymous transaction"):
                 raise Refused(
                     f"{file} has transactions without GTIDs, which MySQL does not send while gtid_mode is ON",
                     hint="SET GLOBAL gtid_mode = ON_PERMISSIVE, repeat the command, and set it to ON again;"
                     " replicas with auto-positioning cannot follow meanwhile",
                     code="recovery.log_broken",
                 ) from error
-            if said and not said.startswith(("Lost connection", "Access denied")):
-                raise broken(f"the server cannot read {file}: {said}") from error
+            if server_error and not server_error.startswith(("Lost connection", "Access denied")):
+                raise broken(f"the server cannot read {file}: {server_error}") from error
             hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"
             raise Untried(error.message, hint=hint) from error
 
 
+def _check_gtid_list(event: LogEvent, last_gtids: Mapping[str, str]) -> None:
+    """Raise Refused if a MariaDB log file opens by listing an earlier transaction that was never read."""
+    lost = event.earlier_gtids.items() - last_gtids.items()
+    if lost:
+        _domain, gtid = min(lost)
+        raise broken(f"a file before {event.file} is missing or cut, with transaction {gtid}")
+
+
 def _check_succession(last: LogEvent, first: LogEvent) -> None:
-    """MySQL may have no GTIDs. But it numbers its files, and a running server ends each with a ROTATE."""
+    """Raise Refused if events are missing between the `last` of a MySQL log and the `first` of the next.
+
+    MySQL may have no GTIDs. But it numbers its files, and a running server ends each with a ROTATE.
+    """
     if file_number(first.file) != file_number(last.file) + 1:
         raise broken(f"a file between {last.file} and {first.file} is missing")
     if last.kind != ROTATE and not first.at_startup:
@@ -190,7 +221,10 @@ def _check_succession(last: LogEvent, first: LogEvent) -> None:
 
 
 def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
-    """MariaDB installs a program of the same name, which cannot read MySQL's events."""
+    """Raise Untried unless MySQL's own ``mysqlbinlog`` is installed.
+
+    MariaDB installs a program of the same name, which cannot read MySQL's events.
+    """
     answer = capture(context, server.place, ["sh", "-c", "mysqlbinlog --no-defaults --help"])
     if b"--skip-gtids" not in answer.stdout:
         release = ".".join(map(str, server.release[:2]))
@@ -202,6 +236,7 @@ def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
 
 
 def _omits_replicated(context: EngineContext, server: Server) -> bool:
+    """Return whether the server is or was a replica that leaves replicated changes out of its binary log."""
     if server.flavour is Flavour.MYSQL:
         return omits_replicated(context, server)
     (forwards, applied), (_, replicating) = server.table(
@@ -217,7 +252,7 @@ def _size(row: list[str]) -> int:
 
 
 def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
-    """Raises Refused unless the server logs all of its changes."""
+    """List the server's binary logs. Raise unless they record all changes and can be read."""
     is_mysql = server.flavour is Flavour.MYSQL
     if server.galera or server.release < OLDEST:
         raise Refused(

@@ -10,7 +10,11 @@ from hasteward_sql.mysql.recovery.doubts import DoubtTracker
 
 
 def empty_after_restart(context: EngineContext, scratch: Server, tracker: DoubtTracker) -> None:
-    """`tracker` has followed the route that was replayed in `scratch`."""
+    """Truncate the MEMORY tables in `scratch` that were not used since the live server's last restart.
+
+    The restart emptied them, but that is logged only at their next use. `tracker` has followed the replayed
+    logs.
+    """
     if tracker.used_since_restart is None:
         return
     schemas, _ = read_all(context, scratch)

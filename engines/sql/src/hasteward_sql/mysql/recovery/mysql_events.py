@@ -40,7 +40,7 @@ _LONGEST_NUMBER = 9
 
 
 def is_transaction_id(text: str) -> bool:
-    """Return whether `text` has one of the two forms."""
+    """Return whether `text` is a MySQL GTID (``UUID:5``) or a log position (``binlog.000002:157``)."""
     return bool(_PLACE.fullmatch(text) or _GTID.fullmatch(text))
 
 
@@ -88,6 +88,7 @@ def translated(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
 
 
 def _transaction(opening: LogEvent, *, standalone: bool) -> MysqlTransaction:
+    """Decode the id and commit time from a GTID event. An anonymous transaction is named FILE:OFFSET."""
     if opening.kind == _TAGGED_GTID:
         name, microseconds = _tagged_gtid(io.BytesIO(opening.body))
     else:
@@ -124,6 +125,7 @@ def _serialized_number(body: io.BytesIO) -> int:
 
 
 def _unpacked(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
+    """Yield the events, replacing each compressed transaction by the events in it."""
     for event in events:
         if event.kind == _PAYLOAD:
             yield from _payload_events(event)

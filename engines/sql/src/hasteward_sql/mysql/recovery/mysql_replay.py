@@ -38,7 +38,11 @@ def replayable(events: Iterable[LogEvent], release: tuple[int, ...], last_sql: s
 
 
 def _without_atomic_copy(query: LogEvent) -> list[LogEvent]:
-    """Inside a logged CREATE TABLE ... SELECT, the server refuses even the comments of ``mysqlbinlog``."""
+    """Split ``CREATE TABLE ... START TRANSACTION`` into CREATE TABLE and BEGIN; pass other queries on.
+
+    That is how CREATE TABLE ... SELECT is logged. Inside it, the server refuses even the comments of
+    ``mysqlbinlog``.
+    """
     head, _, text = query.statement()
     if not (text.startswith(b"CREATE TABLE ") and text.endswith(_ATOMIC_COPY)):
         return [query]

@@ -42,12 +42,19 @@ class ReplayStart:
 
 @dataclass(slots=True)
 class _Overlap:
+    """The tables that were written, and those changed by unrepeatable DDL, while the dump ran."""
+
     written: set[ObjectName] = field(default_factory=set)
     migrated: set[ObjectName] = field(default_factory=set)
 
 
 def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = False) -> ReplayStart:
-    """Raises Refused if the logs do not reach the dump's end. `with_programs` costs a read of the dump."""
+    """Find the tables that are in doubt before anything is replayed onto the backup `base`.
+
+    They were dumped without rows, altered during the dump, or written during it without being transactional.
+    `with_programs` also follows triggers, views and routines, at the cost of reading the dump. Raise Refused
+    if the logs do not reach the dump's end.
+    """
     catalog = catalog_of(base.manifest)
     tracker = DoubtTracker(lower_case=bool(logs.server.lower_case))
     engines = {}
@@ -83,6 +90,7 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
 
 
 def _read_programs(base: RestoreSource, tracker: DoubtTracker) -> None:
+    """Feed the backup's triggers, routines and views to the tracker, which learns what each one uses."""
     keys = []
     for schema, entry in catalog_of(base.manifest)["schemas"].items():
         counts = entry["counts"]
@@ -109,6 +117,7 @@ def read_cascades(context: EngineContext, server: Server, tracker: DoubtTracker)
 
 
 def _events_during(logs: BinaryLogs, conditional: ConditionalPosition) -> Iterator[LogEvent]:
+    """Yield the events that were logged while the dump ran. Raise Refused if the logs end too early."""
     start = conditional["position"]
     end_file, end_offset = conditional["end_file"], conditional["end_offset"]
     if (start["file"], start["offset"]) == (end_file, end_offset):
@@ -126,11 +135,12 @@ def _events_during(logs: BinaryLogs, conditional: ConditionalPosition) -> Iterat
 
 
 def _read_overlap(events: Iterable[LogEvent], tracker: DoubtTracker) -> _Overlap:
+    """Collect the tables that these events write, and those changed by DDL that cannot run twice."""
     overlap = _Overlap()
     mapped = {}
     for event in events:
         if event.kind == TABLE_MAP:
-            mapped[event.body[:TABLE_ID_SIZE]] = tracker.name(*mapped_table(event.body)[0])
+            mapped[event.body[:TABLE_ID_SIZE]] = tracker.name(*mapped_table(event.body).names)
         elif event.kind in ROWS and event.body[:TABLE_ID_SIZE] in mapped:
             overlap.written.add(mapped[event.body[:TABLE_ID_SIZE]])
         elif event.kind in STATEMENTS:

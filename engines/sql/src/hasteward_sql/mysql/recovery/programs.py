@@ -32,7 +32,10 @@ class StoredPrograms:
     _routines: dict[tuple[bytes, ObjectName], TableAccess] = field(default_factory=dict)
 
     def define(self, selected: str, statement: bytes) -> None:
-        """Follow a `normalised` statement, if it creates or drops a program."""
+        """Record which tables a trigger, view or routine uses, if this `normalised` statement defines one.
+
+        A DROP has no body, so the program then uses nothing. `selected` is the default schema.
+        """
         match = _DEFINITION.match(statement)
         if match is None:
             return
@@ -56,7 +59,7 @@ class StoredPrograms:
             self._routines[kind, name.lower()] = body
 
     def rename(self, old: ObjectName, new: ObjectName) -> None:
-        """A table takes its triggers along."""
+        """Move the triggers of a renamed table, or the definition of a renamed view, to the new name."""
         self._triggers[new] = self._triggers.pop(old, {})
         if old in self._views:
             self._views[new] = self._views.pop(old)
@@ -66,7 +69,7 @@ class StoredPrograms:
         self._triggers.pop(table, None)
 
     def reach(self, access: TableAccess) -> TableAccess:
-        """All that a statement uses, directly or not."""
+        """Return all that a statement uses, directly or through triggers, views, routines and cascades."""
         total = TableAccess()
         total.include(access)
         while True:
@@ -77,6 +80,7 @@ class StoredPrograms:
                 return total
 
     def _invoked(self, access: TableAccess) -> Iterator[TableAccess]:
+        """Yield what is used by each view, routine, cascade and trigger that `access` directly invokes."""
         for name in access.reads & self._views.keys():
             yield self._views[name]
         for name in access.calls:

@@ -40,6 +40,7 @@ def doubted_relatives(
 
 
 def _linked(table: ObjectName, neighbours: Mapping[ObjectName, set[ObjectName]]) -> set[ObjectName]:
+    """Return `table` and all tables that can be reached from it through `neighbours`."""
     linked, pending = {table}, [table]
     while pending:
         new = neighbours.get(pending.pop(), set()) - linked

@@ -28,7 +28,7 @@ from hasteward_sql.mysql.recovery.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
-_PIECE = 1024 * 1024
+_CHUNK_BYTES = 1024 * 1024
 _ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
 #: $1 follows the events, if the program $2 could print them all.
 #: A second session reports progress while the server answers.
@@ -53,20 +53,41 @@ _LAST = (
     " CREATE OR REPLACE USER {0}; GRANT ALL ON *.* TO {0} WITH GRANT OPTION; SELECT @reached;"
 )
 #: errors whose text has only names; that of others may quote a row
-_OF_NAMES = {1007, 1008, 1017, 1032, 1049, 1050, 1051, 1133, 1141, 1146, 1286, 1290, 1305, 1396, 1449, 1539}
+_ERRORS_WITHOUT_DATA = {
+    1007,
+    1008,
+    1017,
+    1032,
+    1049,
+    1050,
+    1051,
+    1133,
+    1141,
+    1146,
+    1286,
+    1290,
+    1305,
+    1396,
+    1449,
+    1539,
+}
 #: a full disk, too little memory, a server that has died
-_OF_SURROUNDINGS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
+_ENVIRONMENT_ERRORS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
 
 
 def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute) -> None:
-    """Raises Refused unless they are the events that the plan has read."""
+    """Write the route's events, adapted for the replay, to a file in the scratch folder.
+
+    Raise Refused unless they are the same events that the plan has read.
+    """
     tolerance = ReplayTolerance(route.tracker, scratch.flavour)
-    tolerated: Iterable[LogEvent] = chain.from_iterable(map(tolerance.take, _planned(events, route)))
+    tolerated: Iterable[LogEvent] = chain.from_iterable(map(tolerance.take, _planned_events(events, route)))
     if scratch.flavour is Flavour.MYSQL:
         # Its session cannot tell which transaction it has replayed last, so a further event says that.
         reached = text_literal(f"reached {route.gtid}")
         tolerated = replayable(tolerated, scratch.release, f"SET @reached = {reached}")
-    argv, chunks = ["sh", "-c", 'cat >"$TMPDIR/replay"'], _chunks(tolerated)
+    argv = ["sh", "-c", 'cat >"$TMPDIR/replay"']
+    chunks = _chunks(tolerated)
     try:
         upload(context, scratch.place, argv, chunks, what="storing the logs", algorithm=scratch.algorithm)
     except RunFailed as error:
@@ -75,10 +96,12 @@ def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], r
         ) from error
 
 
-def _planned(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[LogEvent]:
+def _planned_events(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[LogEvent]:
+    """Yield the events up to the end of the route. Raise Refused if they have changed since the plan."""
     length = checksum = 0
     for event in events:
-        length, checksum = length + len(event.data), zlib.crc32(event.data, checksum)
+        length += len(event.data)
+        checksum = zlib.crc32(event.data, checksum)
         yield event
         if length >= route.length:
             break
@@ -87,6 +110,10 @@ def _planned(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[LogEven
 
 
 def _chunks(events: Iterable[LogEvent]) -> Iterator[bytes]:
+    """Serialise the events as a binary log file, in chunks of about 1 MiB.
+
+    A statement with many rows is ended at the chunk's boundary, and its table maps are repeated for the rest.
+    """
     chunk, maps = bytearray(MAGIC), b""
     for event in events:
         data, body = event.data, event.body
@@ -94,29 +121,34 @@ def _chunks(events: Iterable[LogEvent]) -> Iterator[bytes]:
             maps += data
         elif event.kind in ROWS and body[TABLE_ID_SIZE] & STATEMENT_END:
             maps = b""
-        elif event.kind in ROWS and len(chunk) + len(data) >= _PIECE:
+        elif event.kind in ROWS and len(chunk) + len(data) >= _CHUNK_BYTES:
             # All rows up to this flag become one packet, and a huge statement would exceed every limit.
             data = event.with_flags(STATEMENT_END).data + maps
         elif event.kind in STATEMENTS:
             data = _with_definer(event)
         chunk += data
-        if len(chunk) >= _PIECE:
+        if len(chunk) >= _CHUNK_BYTES:
             yield bytes(chunk)
             chunk.clear()
     yield bytes(chunk)
 
 
 def _with_definer(event: LogEvent) -> bytes:
-    """Whoever alters an event becomes its definer, and ``mariadb-binlog`` does not print who that was."""
+    """Return the bytes of a statement event, adding an explicit DEFINER if it is an ALTER EVENT.
+
+    Whoever alters an event becomes its definer, and ``mariadb-binlog`` does not print who that was.
+    """
     head, _, text = event.statement()
-    if not ((found := _ALTER_EVENT.match(text)) and (user := event.invoker)):
+    alter = _ALTER_EVENT.match(text)
+    if alter is None or event.invoker is None:
         return event.data
-    definer = encoded(f" DEFINER={account(user[0], user[1] or None)}")
-    return event.with_body(head + found[0] + definer + text[found.end() :], QUERY)
+    user, host = event.invoker
+    definer = encoded(f" DEFINER={account(user, host or None)}")
+    return event.with_body(head + alter[0] + definer + text[alter.end() :], QUERY)
 
 
 def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
-    """Apply what was stored. Raises unless the server got to the end of the route without an error."""
+    """Apply the stored events to the scratch server. Raise unless it reaches the end of the route."""
     tail = bytearray()
 
     def watch(data: bytes | memoryview) -> None:
@@ -132,19 +164,19 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
         last = _LAST.format(account(scratch.user, "localhost"))
     argv = ["sh", "-c", _REPLAY, "sh", last, log_program(scratch), *client]
     try:
-        said = download(
+        stderr = download(
             context, scratch.place, argv, watch, what="the replay", algorithm=scratch.algorithm
         ).said
     except HastewardError as error:  # its message may quote a statement
         raise Untried(f"the replay broke off ({error.code})", hint="run the same command again") from None
     if not tail.endswith(f"reached {route.gtid}\n".encode()):
-        raise _failure(said, route, log_program(scratch))
+        raise _failure(stderr, route, log_program(scratch))
     # prepared at that moment, and so not committed
-    for xid in _prepared(context, scratch):
+    for xid in _prepared_xids(context, scratch):
         scratch.run(context, f"XA ROLLBACK {xid}", what="rolling back a prepared transaction")
 
 
-def _prepared(context: EngineContext, scratch: Server) -> list[str]:
+def _prepared_xids(context: EngineContext, scratch: Server) -> list[str]:
     """Return the ids of the prepared XA transactions, as SQL."""
     if scratch.flavour is Flavour.MARIADB:
         return [row[3] for row in scratch.table(context, "XA RECOVER FORMAT='SQL'")]
@@ -155,16 +187,20 @@ def _prepared(context: EngineContext, scratch: Server) -> list[str]:
     return xids
 
 
-def _failure(said: str, route: ReplayRoute, program: str) -> HastewardError:
-    errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)", said, re.MULTILINE)
+def _failure(stderr: str, route: ReplayRoute, program: str) -> HastewardError:
+    """Return the error for a failed replay: Untried if the environment is at fault, otherwise Refused.
+
+    The server's message is included only if it cannot contain row data.
+    """
+    errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)", stderr, re.MULTILINE)
     number = int(errors[-1][0]) if errors else 0
-    if not number or number in _OF_SURROUNDINGS:
+    if not number or number in _ENVIRONMENT_ERRORS:
         cause = f"error {number}" if number else f"{program} failed"
         return Untried(
             f"the replay stopped before {route.gtid}: {cause}",
             hint=f"the scratch server needs enough memory and space, and {program} of its version",
         )
-    text = errors[-1][1] if number in _OF_NAMES else "its text may quote a row, and is not shown"
+    text = errors[-1][1] if number in _ERRORS_WITHOUT_DATA else "its text may quote a row, and is not shown"
     return Refused(
         f"the replay failed with error {number} ({text}): the log needs something that the backup lacks, such"
         " as excluded rows, data that a restore had kept, a temporary table, a plugin, or a change under"

@@ -42,7 +42,7 @@ _KEPT_TABLE = re.compile(rf"({OLD_PREFIX}[^`.]{{1,200}})`?\.(?!`?{MARK})".encode
 
 
 def utc(seconds: float) -> str:
-    """A time of the log, as ``--at`` takes it."""
+    """Format a Unix time in the form that ``--at`` accepts."""
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
@@ -61,13 +61,16 @@ class LogCursor:
     gtid: str = ""
     time: float = 0
     own: float = 0
+    #: whether a transaction has begun and not yet ended
     open: bool = False
+    #: whether the transaction is a single statement without a commit
     single: bool = False
+    #: whether the last change is logged as rows, which do not tell how long it ran
     by_rows: bool = False
     exact: bool = False
 
     def take(self, event: LogEvent) -> bool:
-        """Returns whether `event` ends a transaction."""
+        """Advance past `event`, updating the current GTID and time. Return whether it ends a transaction."""
         kind, time = event.kind, float(event.time)
         ends = kind in {XID, XA_PREPARE}
         if kind == GTID:
@@ -82,10 +85,13 @@ class LogCursor:
         elif kind in ROWS:
             self.by_rows = True
         if event.transaction:
-            time, self.by_rows = event.transaction.committed, False
+            time = event.transaction.committed
+            self.by_rows = False
         if self.own < time <= self.now + _CLOCK_SLACK:
-            self.own, self.time = time, max(self.time, time)
-        self.open &= not ends
+            self.own = time
+            self.time = max(self.time, time)
+        if ends:
+            self.open = False
         return ends
 
     def is_after(self, time: float, limit: float) -> bool:
@@ -95,9 +101,10 @@ class LogCursor:
 
 @dataclass(slots=True)
 class ReplayRoute:
-    """The first `length` bytes of the events after a dump, which end with transaction `gtid` of `time`.
+    """The part of the binary logs to replay: the first `length` bytes of the events after a dump.
 
-    `schemas` exist then. Statements use tables of the schemas `kept`. `doubts` say what the log cannot prove.
+    It ends with transaction `gtid`, committed at `time`, when the server had these `schemas`. `kept` names
+    the schemas of kept data that its statements use. `doubts` are warnings about what the log cannot prove.
     """
 
     schemas: set[str]
@@ -113,7 +120,7 @@ class ReplayRoute:
     tables: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
 
     def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
-        """The user's tables that may differ at the end of the route."""
+        """Return the user's tables that may be wrong after the replay; `only_of_base`: due to the backup."""
         entries = []
         for table, doubt in sorted(self.tables.items()):
             if is_ours(table.schema) or self.tracker.is_temporary(table):
@@ -135,24 +142,32 @@ def find_route(
     *,
     exact: bool = False,
 ) -> ReplayRoute:
-    """Raises Refused if `events` do not lead to `target`. Inexact times leave its second out."""
+    """Read `events` up to the last commit before `target`, and return that part as the route to replay.
+
+    `schemas` are those of the backup. Unless the log's times are `exact`, the whole second of the target is
+    left out. Raise Refused if the events do not lead to the target.
+    """
     route = ReplayRoute(set(schemas), tracker=tracker, tables=tracker.doubts)
     cursor = LogCursor(now, exact=exact)
     limit = target.time.timestamp() if target.time else 2**32
-    length, checksum, by_rows, previous = 0, 0, False, None
+    length = checksum = 0
+    by_rows = False
+    previous = None
     try:
         for event in events:
             _check_opening(event, previous, cursor, route)
             if _is_restart(event, previous) and event.time < limit:
                 tracker.used_since_restart = set()
-            ends, previous = cursor.take(event), event
+            ends = cursor.take(event)
+            previous = event
             # a new file first has to show that none is missing
             may_stop = cursor.open or ends or event.kind in {ROTATE, STOP}
             is_accident = bool(target.before) and cursor.gtid == target.before
             if is_accident or (may_stop and cursor.is_after(cursor.time, limit)):
                 break
-            _follow(event, cursor, route)
-            length, checksum = length + len(event.data), zlib.crc32(event.data, checksum)
+            _track_event(event, cursor, route)
+            length += len(event.data)
+            checksum = zlib.crc32(event.data, checksum)
             if ends:
                 route.gtid, route.time = cursor.gtid, cursor.time
                 route.length, route.checksum = length, checksum
@@ -166,21 +181,26 @@ def find_route(
     if target.before and cursor.gtid != target.before:
         raise no_such_change(target.before)
     if target.time:
-        route.doubts += _doubts_of_time(events, cursor, limit, route.gtid if by_rows else "")
+        route.doubts += _timing_warnings(events, cursor, limit, route.gtid if by_rows else "")
     return route
 
 
 def no_such_change(gtid: str) -> Refused:
-    """The refusal of ``--before``."""
+    """Return the error for a ``--before`` that names no transaction in the logs."""
     hint = "give --before an id that hasteward get changes lists"
     return Refused(f"the binary logs have no transaction {gtid}", hint=hint, code="recovery.no_such_change")
 
 
 def _is_restart(event: LogEvent, previous: LogEvent | None) -> bool:
+    """Return whether `event` opens a file without a preceding ROTATE, which means a server restart."""
     return event.kind == FORMAT and previous is not None and previous.kind != ROTATE
 
 
 def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor, route: ReplayRoute) -> None:
+    """At the start of a transaction or file, raise Refused if the previous transaction never ended.
+
+    If the server restarted here, add a warning to the route.
+    """
     if previous is None or event.kind not in {GTID, FORMAT}:
         return
     if cursor.open:
@@ -195,11 +215,14 @@ def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor
         )
 
 
-def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
+def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
+    """Update the route's schemas and doubtful tables for one event. Raise Refused if it cannot be
+    replayed.
+    """
     if event.kind == INCIDENT:
         raise broken(f"the server notes in {event.file} that it could not log a change")
     if event.kind == TABLE_MAP:
-        route.tracker.take_rows(*mapped_table(event.body)[0])
+        route.tracker.take_rows(*mapped_table(event.body).names)
     if event.kind not in STATEMENTS:
         return
     _, selected, text = event.statement()
@@ -209,22 +232,39 @@ def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
         raise broken(f"{reason}, as in a non-transactional table")
     route.tracker.take_statement(selected, text, cursor.gtid)
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
-    for action, schema, table in effects(b"", outline(text)) if cursor.single else ():
-        if not table:
-            (route.schemas.discard if action.startswith("DROP") else route.schemas.add)(schema)
+    if cursor.single:
+        _track_schemas(text, route.schemas)
 
 
-def _doubts_of_time(
-    events: Iterator[LogEvent], cursor: LogCursor, limit: float, by_rows: str
+def _track_schemas(statement: bytes, schemas: set[str]) -> None:
+    """Update `schemas` if the statement creates or drops a schema."""
+    for action, schema, table in effects(b"", outline(statement)):
+        if table:
+            continue
+        if action.startswith("DROP"):
+            schemas.discard(schema)
+        else:
+            schemas.add(schema)
+
+
+def _timing_warnings(
+    events: Iterator[LogEvent], cursor: LogCursor, limit: float, row_gtid: str
 ) -> Iterator[str]:
-    if by_rows:
+    """Yield warnings about transactions that may have fallen on the wrong side of the target time `limit`.
+
+    `events` follow the stop. `row_gtid` is the last replayed transaction if it is logged as rows, else "".
+    """
+    if row_gtid:
         yield (
-            f"{by_rows} is logged as rows, and dated by the start of its last statement: if that ran long or"
+            f"{row_gtid} is logged as rows, and dated by the start of its last statement: if that ran long or"
             " under SET TIMESTAMP, it was committed after the moment; --before is exact"
         )
-    first, earlier = cursor.gtid, 0
+    first = cursor.gtid
+    earlier = 0
     with contextlib.suppress(Refused):  # what follows the stop need not be whole
         for event in islice(events, _AHEAD):
-            earlier += cursor.take(event) and cursor.own > 0 and not cursor.is_after(cursor.own, limit)
+            ends_transaction = cursor.take(event)
+            if ends_transaction and cursor.own > 0 and not cursor.is_after(cursor.own, limit):
+                earlier += 1
     if earlier:
         yield f"left out: {counted(earlier, 'transaction')} dated before the moment, but logged after {first}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
+from typing import NamedTuple
 
 from hasteward_sql.mysql.recovery.log_events import (
     COMPRESSED,
@@ -29,16 +30,29 @@ _ENUM_OR_SET = (247, 248)
 _AFTER_FLAGS = TABLE_ID_SIZE + 2
 
 
-def _width(kind: int, details: Iterator[int]) -> int:
-    """The bytes of a value; if negative, those of the length that precedes it."""
+class MappedTable(NamedTuple):
+    """The table that a TABLE_MAP event describes."""
+
+    #: schema and table
+    names: tuple[str, str]
+    #: the `_width` of each column
+    widths: Sequence[int]
+
+
+def _width(kind: int, metadata: Iterator[int]) -> int:
+    """Return how many bytes a value of the column type `kind` takes in a row event.
+
+    A result of -N means that the size varies, and that N bytes of length precede the value. The column's
+    bytes are consumed from the table map's `metadata`.
+    """
     if kind in _FIXED:
         return _FIXED[kind]
-    first = next(details, 0)
+    first = next(metadata, 0)
     if kind in _WITH_FRACTION:
         return _WITH_FRACTION[kind] + (first + 1) // 2
     if kind in _FLOATS + _BLOBS:
         return first if kind in _FLOATS else -first
-    second = next(details, 0)
+    second = next(metadata, 0)
     if kind == _DECIMAL:
         return sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second))
     if kind == _BIT or (kind not in _VARCHARS and first in _ENUM_OR_SET):
@@ -49,31 +63,42 @@ def _width(kind: int, details: Iterator[int]) -> int:
 
 
 @lru_cache(1024)
-def mapped_table(body: bytes) -> tuple[tuple[str, str], Sequence[int]]:
-    """Schema and name in a table map, and the width of each column."""
+def mapped_table(body: bytes) -> MappedTable:
+    """Parse the body of a TABLE_MAP event into the table's name and the widths of its columns."""
     schema, name, rest = body[_AFTER_FLAGS:].split(b"\0", 2)
-    columns, at = packed_number(rest, 0)
-    details = iter(rest[packed_number(rest, at + columns)[1] :])
+    columns, types_start = packed_number(rest, 0)
+    types_end = types_start + columns
+    _, metadata_start = packed_number(rest, types_end)
+    metadata = iter(rest[metadata_start:])
+    # Each name begins with a byte of length.
     names = schema[1:].decode(errors="replace"), name[1:].decode(errors="replace")
-    return names, [_width(kind, details) for kind in rest[at : at + columns]]
+    return MappedTable(names, [_width(kind, metadata) for kind in rest[types_start:types_end]])
 
 
 def _json_columns(table_map: bytes) -> int:
+    """Count the JSON columns in the body of a TABLE_MAP event."""
     _schema, _name, rest = table_map[_AFTER_FLAGS:].split(b"\0", 2)
     columns, at = packed_number(rest, 0)
     return rest[at : at + columns].count(_JSON)
 
 
 def count_rows(event: LogEvent, table_map: bytes) -> int | None:
-    """None if the values do not end with the event, as with the times of MariaDB 5.3."""
+    """Count the rows of a row event by stepping over their values.
+
+    Each row image is a bitmap of NULLs followed by the other values. Return None if the values do not end
+    with the event, as with the time formats of MariaDB 5.3.
+    """
     _, widths = mapped_table(table_map)
     at = _AFTER_FLAGS
     if event.kind in ROWS_V2:
         at += int.from_bytes(event.body[at : at + 2], "little")
     columns, at = packed_number(event.body, at)
     images = []
-    for _ in range(1 + (ROWS[event.kind] == "UPDATE")):
-        present = int.from_bytes(event.body[at : (at := at + (columns + 7) // 8)], "little")
+    images_per_row = 2 if ROWS[event.kind] == "UPDATE" else 1  # before and after
+    for _ in range(images_per_row):
+        bitmap_end = at + (columns + 7) // 8
+        present = int.from_bytes(event.body[at:bitmap_end], "little")
+        at = bitmap_end
         images.append([width for column, width in enumerate(widths) if present >> column & 1])
     data = inflated(event.body[at:]) if event.kind > COMPRESSED else event.body[at:]
     at = rows = 0
@@ -83,7 +108,9 @@ def count_rows(event: LogEvent, table_map: bytes) -> int | None:
                 # a byte of options; if it is 1, a bit for each JSON column follows
                 has_bits = data[at : at + 1] == b"\1"
                 at += 1 + ((_json_columns(table_map) + 7) // 8 if has_bits else 0)
-            nulls = int.from_bytes(data[at : (at := at + (len(image) + 7) // 8)], "little")
+            bitmap_end = at + (len(image) + 7) // 8
+            nulls = int.from_bytes(data[at:bitmap_end], "little")
+            at = bitmap_end
             for width in image:
                 if not nulls & 1:
                     at += width if width >= 0 else int.from_bytes(data[at : at - width], "little") - width

@@ -87,35 +87,44 @@ def start_like(
     options: DrillOptions,
     location: ScratchLocation,
 ) -> MysqlScratch:
-    """An empty server with no account but ours, so that all others are the source's, root too."""
+    """Start an empty scratch server with the settings and time zones of the `live` server.
+
+    It has no account but hasteward's, so that all others, including root, come from the backup.
+    """
     # the log says only SYSTEM where NOW() or a TIMESTAMP depended on the zone of the host
-    offsets, place = live.table(context, _OFFSETS), location.place
-    if (zone := _zone_with(offsets)) and isinstance(place, HostRef):
+    offsets = live.table(context, _OFFSETS)
+    zone = _zone_with(offsets)
+    place = location.place
+    if zone and isinstance(place, HostRef):
         location = replace(location, place=replace(place, prefix=(*place.prefix, "env", f"TZ={zone}")))
     files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
-    like = (variables(context, live, *_UNLOGGED) | _LENIENT[live.flavour]).items()
-    options = replace(options, settings=(*like, *options.settings, ("secure_file_priv", files)))
-    named = "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL"
-    zones = live.lines(context, named)
-    scratch = start(context, cluster, manifest, options, location, time_zones=zones == ["0"])
+    live_settings = (variables(context, live, *_UNLOGGED) | _LENIENT[live.flavour]).items()
+    options = replace(options, settings=(*live_settings, *options.settings, ("secure_file_priv", files)))
+    lacks_zones_sql = "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL"
+    live_lacks_zones = live.lines(context, lacks_zones_sql)
+    scratch = start(context, cluster, manifest, options, location, time_zones=live_lacks_zones == ["0"])
     server = scratch.server
-    if server.table(context, _OFFSETS) != offsets or server.lines(context, named) > zones:
+    if (
+        server.table(context, _OFFSETS) != offsets
+        or server.lines(context, lacks_zones_sql) > live_lacks_zones
+    ):
         raise Untried(
             "the scratch server lacks the time zones of the live server, so it would replay other times",
             hint="install tzdata and mariadb-tzinfo-to-sql (mysql_tzinfo_to_sql) there,"
             " and set TZ as the live server has it",
         )
-    others = drop_sql([account_name(*pair) for pair in read_names(context, server)])
+    drop_accounts = drop_sql([account_name(*pair) for pair in read_names(context, server)])
     server.run(
         context,
         f"RENAME USER root@localhost TO {account(RECOVERING, 'localhost')}",
-        *others,
+        *drop_accounts,
         what="removing the accounts",
     )
     return replace(scratch, server=replace(server, user=RECOVERING))
 
 
 def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
+    """Return a value for TZ that matches all these pairs of Unix time and UTC offset, or "" if none does."""
     if all(offset == "0" for _, offset in offsets):
         return "UTC0"
     for zone in map(zoneinfo.ZoneInfo, sorted(zoneinfo.available_timezones() - {"localtime"})):
@@ -129,9 +138,10 @@ def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
 def load_base(
     scratch: MysqlScratch, base: RestoreSource, then: int, *, may_skip: bool
 ) -> Sequence[SkippedObject]:
-    """Load it by the clock of its day: the server would drop the events that have ended since.
+    """Load the backup into the scratch server, and return the objects that could not be created.
 
-    Returns the objects that could not be created.
+    The session's clock is set back to `then`, the time of the dump. Otherwise the server would drop the
+    scheduled events that have ended since.
     """
     context = scratch.context
     context.reporter.emit(PhaseStarted("restore", f"loading {base.snapshot_id[:8]} into the scratch server"))
@@ -167,7 +177,7 @@ class RecoveredMariadb:
     doubts: Sequence[DoubtEntry] = ()
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
-        """With the time zone of the live server and the tables in doubt in its catalog."""
+        """Dump the recovered server, recording the live server's time zone and the tables in doubt."""
         scratch, server = self.scratch, replace(self.scratch.server, zone=self.live.zone)
         proof = dump(
             scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
@@ -176,7 +186,7 @@ class RecoveredMariadb:
         return replace(proof, catalog=proof.catalog | {"doubts": doubts}) if doubts else proof
 
     def keep(self) -> KeptServer:
-        """From now on its commits are durable."""
+        """Leave the scratch server running with durable commits, and return how to connect to it."""
         context, server = self.scratch.context, self.scratch.server
         server.plain(context, "SET GLOBAL innodb_flush_log_at_trx_commit = 1; FLUSH ENGINE LOGS")
         login = [

@@ -31,29 +31,40 @@ _READ = 64 * 1024
 
 
 def outline(text: bytes, length: int = _READ) -> bytes:
-    """Its beginning without comments, and with ``?`` for numbers and for what is in single quotes."""
-    return _NOISE.sub(lambda found: found[1] or (b"?" if found[2] else b" "), text[:length])
+    """Return the first `length` bytes of SQL without comments, and with ``?`` for numbers and 'strings'."""
+    return _NOISE.sub(_outline_token, text[:length])
+
+
+def _outline_token(match: re.Match[bytes]) -> bytes:
+    """Keep a quoted name, and replace a literal by ``?`` and a comment by a space."""
+    quoted_name, literal = match[1], match[2]
+    if quoted_name:
+        return quoted_name
+    return b"?" if literal else b" "
 
 
 def effects(selected: bytes, outlined: bytes) -> list[tuple[str, str, str]]:
-    """Action, schema and table ("" for a whole schema) of what it creates, drops or overwrites."""
-    if not (found := _ACTION.match(outlined)):
+    """Return (action, schema, table) for each object that a statement creates, drops or overwrites.
+
+    The table is "" for a whole schema. `selected` is the default schema; `outlined` comes from `outline`.
+    """
+    match = _ACTION.match(outlined)
+    if not match:
         return []
-    action = " ".join(found[1].decode().upper().split()).replace("SCHEMA", "DATABASE")
+    verb, names = match[1], match[2]
+    action = " ".join(verb.decode().upper().split()).replace("SCHEMA", "DATABASE")
     if action == "ALTER":
-        if not (losing := _LOSING.search(outlined, found.end())):
+        destructive_clause = _LOSING.search(outlined, match.end())
+        if not destructive_clause:
             return []
-        action = f"ALTER TABLE {losing[0].decode().upper()}"
-    alias = rb"(?i)(?:FROM|JOIN|,)\s*%b\s+(?:AS\s+)?" % _TABLE
-    if (
-        action == "DELETE"
-        and b"FROM" not in found[0].upper()
-        and (real := re.search(alias + re.escape(found[2]) + rb"(?!\w)", outlined))
-    ):
-        return [(action, unquoted(real[1] or selected), unquoted(real[2]))]
+        action = f"ALTER TABLE {destructive_clause[0].decode().upper()}"
+    if action == "DELETE" and b"FROM" not in match[0].upper():
+        # In "DELETE o FROM orders o", the name is an alias.
+        before_alias = rb"(?i)(?:FROM|JOIN|,)\s*%b\s+(?:AS\s+)?" % _TABLE
+        table = re.search(before_alias + re.escape(names) + rb"(?!\w)", outlined)
+        if table:
+            return [(action, unquoted(table[1] or selected), unquoted(table[2]))]
     if action.endswith("DATABASE"):
-        return [(action, unquoted(found[2]), "")]
-    return [
-        (action, unquoted(schema or selected), unquoted(name))
-        for schema, name in re.findall(_TABLE, found[2])
-    ]
+        return [(action, unquoted(names), "")]
+    tables = re.findall(_TABLE, names)
+    return [(action, unquoted(schema or selected), unquoted(name)) for schema, name in tables]

@@ -36,7 +36,10 @@ _ONLY_ONCE = re.compile(rb"\s*(?:ADD|DROP|RENAME|EXCHANGE|TRUNCATE|REORGANIZE|IM
 
 @dataclass(frozen=True, slots=True)
 class TableChange:
-    """`verb` is WRITE, CREATE, ALTER, RENAME, TRUNCATE, DROP or DROP SCHEMA; "" for any other statement."""
+    """What one logged statement does to tables.
+
+    `verb` is WRITE, CREATE, ALTER, RENAME, TRUNCATE, DROP or DROP SCHEMA; "" for any other statement.
+    """
 
     verb: str = ""
     #: the subjects of DDL; an ALTER has a second one if it exchanges a partition
@@ -56,7 +59,7 @@ class TableChange:
 
 
 def normalised(text: bytes, *, lower_case: bool) -> bytes:
-    """The outline of a whole statement, from its verb on."""
+    """Return a whole statement from its verb on, without comments and with ``?`` for literals."""
     outlined = re.sub(rb"(?is)\A" + PREFIX, b"", outline(text, len(text)), count=1)
     return outlined.decode(errors="replace").lower().encode() if lower_case else outlined
 
@@ -67,7 +70,7 @@ def is_write(text: bytes) -> bool:
 
 
 def read_change(selected: str, statement: bytes) -> TableChange:
-    """Read a `normalised` statement."""
+    """Parse what a `normalised` statement does to tables. `selected` is its default schema."""
     if is_write(statement):
         return TableChange("WRITE", access=_access(selected, statement))
     if match := _OF_TABLE.match(statement):
@@ -82,12 +85,17 @@ def read_change(selected: str, statement: bytes) -> TableChange:
 
 
 def _access(selected: str, statement: bytes) -> TableAccess:
+    """Return the tables that a write uses, and anything that makes it non-deterministic."""
     access = find_access(selected, statement)
     access.volatile = volatile_write(statement)
     return access
 
 
 def _table_ddl(selected: str, match: re.Match[bytes]) -> TableChange:
+    """Parse a CREATE, DROP, ALTER, RENAME or TRUNCATE TABLE. CREATE ... SELECT also counts as an insert.
+
+    The groups of `match` are the verb, TEMPORARY, IF [NOT] EXISTS, and the first table.
+    """
     verb = match[1].decode().upper()
     table = object_name(selected, match[4])
     names = match.string[match.start(4) :]
@@ -120,6 +128,7 @@ def _table_ddl(selected: str, match: re.Match[bytes]) -> TableChange:
 
 
 def _alter(selected: str, table: ObjectName, text: bytes) -> TableChange:
+    """Parse the clauses of an ALTER TABLE; `text` is what follows the table's name."""
     clauses = _clauses(text)
     tables, renames, is_repeatable = [table], [], True
     for clause in clauses:
@@ -153,6 +162,7 @@ def _clauses(text: bytes) -> list[bytes]:
 
 
 def _references(table: ObjectName, text: bytes) -> list[tuple[ObjectName, frozenset[str]]]:
+    """Return the parent table and columns of each REFERENCES clause in the DDL of `table`."""
     references = []
     for parent, listed in _REFERENCE.findall(text):
         columns = frozenset(unquoted(column).lower() for column in re.findall(ANY_NAME, listed))

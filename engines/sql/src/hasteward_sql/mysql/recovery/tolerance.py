@@ -37,7 +37,7 @@ _WITHOUT_IGNORE = re.compile(
 
 @dataclass(slots=True)
 class ReplayTolerance:
-    """Is shown the events of a route in their order. `tracker` has followed that route."""
+    """Rewrites a route's events, in order, to tolerate errors on the tables that `tracker` has doubted."""
 
     tracker: DoubtTracker
     flavour: Flavour
@@ -47,7 +47,7 @@ class ReplayTolerance:
     _transaction: str = ""
 
     def take(self, event: LogEvent) -> list[LogEvent]:
-        """The events to replay in place of `event`. Table maps wait for their rows."""
+        """Return the events to replay in place of `event`. Table maps are held back until their rows come."""
         if not self.tracker.ever_doubted:
             return [event]
         if event.kind == TABLE_MAP:
@@ -63,7 +63,7 @@ class ReplayTolerance:
         return [event]
 
     def _rows(self, event: LogEvent) -> list[LogEvent]:
-        """Make the event a statement of its own.
+        """Make a row event a statement of its own, replayed in IDEMPOTENT mode if its table is in doubt.
 
         The server applies the flags of a statement's first rows to all its rows. So a trigger's insert into a
         table in doubt would switch off the cascades of the table that has fired it.
@@ -71,7 +71,7 @@ class ReplayTolerance:
         table_map = self._maps.get(event.body[:TABLE_ID_SIZE])
         if table_map is None:  # it only marks the end of a statement
             return []
-        is_doubted = self.tracker.name(*mapped_table(table_map.body)[0]) in self.tracker.ever_doubted
+        is_doubted = self.tracker.name(*mapped_table(table_map.body).names) in self.tracker.ever_doubted
         flags = STATEMENT_END
         if is_doubted and ROWS[event.kind] == "INSERT":
             # the server would silently skip a row whose parent has other values
@@ -86,6 +86,11 @@ class ReplayTolerance:
         return events
 
     def _statement(self, event: LogEvent) -> list[LogEvent]:
+        """Rewrite a statement so that tables in doubt cannot make its replay fail.
+
+        A statement that had failed becomes a no-op, a write gets IGNORE, and an ALTER loses the DROP of a
+        missing key. Foreign key checks are suspended where parent rows may be missing.
+        """
         head, selected, text = event.statement()
         if event.error:
             return [event.changed(head + b"DO 0", QUERY)]

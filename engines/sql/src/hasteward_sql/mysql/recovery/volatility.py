@@ -36,30 +36,30 @@ _REDEFINED = re.compile(
 
 
 def keywords(outlined: bytes) -> bytes:
-    """An outline in upper case, and without what is quoted."""
+    """Return outlined SQL in upper case and without quoted names, so that it can be searched for keywords."""
     return _QUOTED.sub(b" _ ", outlined).upper()
 
 
 def may_be_volatile(text: bytes) -> bool:
-    """A quick test of a write's raw text, which spares most statements the parsing."""
+    """Return whether raw SQL may be non-deterministic. This quick test spares most statements the parsing."""
     return bool(_HINT.search(text.lower()))
 
 
 def volatile_call(outlined: bytes) -> str:
-    """The first such function or variable of a write or a program, or ""."""
-    return _first(_IN_WRITE, keywords(outlined))
+    """Return the first function or variable whose value the log does not hold, such as UUID(), or ""."""
+    return _first_expression(_IN_WRITE, keywords(outlined))
 
 
 def volatile_write(outlined: bytes) -> str:
-    """Why a write may replay differently, or "". In the format MIXED, the server logs all these as rows."""
+    """Return why a write may replay differently, or "". The format MIXED logs all such writes as rows."""
     words = keywords(outlined)
     if re.search(rb"(?<![.@])\bLIMIT\b", words):  # the text does not tell whether its order has ties
         return "LIMIT"
-    return _first(_IN_WRITE, words)
+    return _first_expression(_IN_WRITE, words)
 
 
 def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
-    """The columns that an ALTER TABLE adds and fills with such values, each with the cause.
+    """Return the columns that an ALTER TABLE adds and fills non-deterministically, each with the cause.
 
     The name is "" for columns that are added as a list. A new default of an existing column fills no row.
     """
@@ -75,7 +75,7 @@ def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
         if column is None or new_names.isdisjoint({_column_name(column), ""}):
             continue
         definition = keywords(clause[column.end() :])
-        cause = _first(_IN_DEFAULT, definition.partition(b"DEFAULT")[2])
+        cause = _first_expression(_IN_DEFAULT, definition.partition(b"DEFAULT")[2])
         if is_unordered and re.search(rb"\bAUTO_INCREMENT\b|^\s*SERIAL\b", definition):
             cause = "AUTO_INCREMENT"
         if cause:
@@ -87,7 +87,11 @@ def _column_name(clause: re.Match[bytes]) -> str:
     return unquoted(clause[1] or b"").lower()
 
 
-def _first(pattern: re.Pattern[bytes], words: bytes) -> str:
+def _first_expression(pattern: re.Pattern[bytes], words: bytes) -> str:
+    """Return the first function or variable that matches, as messages show it (``UUID()``), or "".
+
+    Table names after INTO and REFERENCES are skipped, because with a column list they look like calls.
+    """
     match = pattern.search(_NAMED_TABLE.sub(b"", words))
     if match is None:
         return ""
