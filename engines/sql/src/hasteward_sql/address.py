@@ -22,8 +22,10 @@ class Tls(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """What is empty is left to the client programs. `host` is a socket if it is a path. `ca`, and the
-    client's `cert` and `key`, are files where the client programs run; without `key`, it is in `cert`.
+    """Where and how the client programs connect. Empty fields are left to their defaults.
+
+    `host` is a socket if it is a path. `ca`, and the client's `cert` and `key`, are files where the client
+    programs run. If `key` is empty, the private key is in `cert`.
     """
 
     host: str = ""
@@ -43,16 +45,16 @@ class Address:
 
     @property
     def remote(self) -> bool:
-        """Whether it names another machine, so that files beside the client programs are not the server's."""
+        """Whether the server is on another machine, so that the client programs cannot see its files."""
         return bool(self.host) and not self.socket and self.host not in _LOOPBACK
 
     @property
     def text(self) -> str:
-        """``db.example.com:5432``, ``[::1]:5432``, the socket, or a list of members."""
+        """The address for display: ``db.example.com:5432``, ``[::1]:5432``, a socket, or a list of hosts."""
         ipv6 = self.host.count(":") > 1 and not {"/", ","} & set(self.host)
         host = f"[{self.host}]" if ipv6 else self.host
         return f"{host or 'localhost'}:{self.port}" if self.port else host
 
     def seen_from(self, place: Place) -> str:
-        """The server's name in messages."""
+        """Return the server's name for messages, with the `place` where the client programs run."""
         return f"{self.text} (from {place})" if self else str(place)

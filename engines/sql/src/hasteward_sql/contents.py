@@ -17,14 +17,18 @@ def of_databases(
     recursive: bool,
     offers: tuple[str, ...] = ("database", "table", "as"),
 ) -> Contents:
-    """`sizes` has the bytes of each database in the dump."""
+    """List the databases of a backup, and their tables if `recursive` or if `place` names a database.
+
+    `sizes` has the bytes of each database in the dump. `place` narrows the list: (), (database,) or
+    (database, table).
+    """
 
     def items() -> Iterator[Item]:
-        for name in (name for name in sizes if place[:1] in {(), (name,)}):
+        for name, size in sizes.items():
+            if place and place[0] != name:
+                continue
             restore = {"database": (name,)}
-            yield Item(
-                name, "database", (name,), sizes[name], "dump", opens=True, restore=restore, offers=("as",)
-            )
+            yield Item(name, "database", (name,), size, "dump", opens=True, restore=restore, offers=("as",))
             if place or recursive:
                 yield from (table for table in tables_of(name) if table.place[: len(place)] == place)
 
@@ -32,7 +36,10 @@ def of_databases(
 
 
 def table_item(database: str, name: str, *, dumped: int | None, on_disk: int | None, emptied: bool) -> Item:
-    """`name` is as ``--table`` takes it. The server's estimate stands in for an unknown size in the dump."""
+    """Return a table's entry in the listing of a backup. `name` is as ``--table`` takes it.
+
+    If its size in the dump is unknown, the server's estimate is shown. `emptied` means saved without rows.
+    """
     if emptied:
         return Item(name, "table", (database, name), note=WITHOUT_ROWS)
     size = (dumped, "dump") if dumped else (on_disk or None, "disk")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 
 from hasteward import DumpObject
 
@@ -13,9 +13,7 @@ _LONG = 1024 * 1024
 
 
 class LineInventory:
-    """Implements `hasteward.Inventory`. Subclasses define `_entered`, which returns the function that reads a
-    section.
-    """
+    """Base of the `hasteward.Inventory` implementations that read a dump line by line."""
 
     def __init__(self) -> None:
         self._things: dict[str, DumpObject] = {}
@@ -37,23 +35,26 @@ class LineInventory:
             self._rest = [self._take(b"".join((*self._rest, data)))]
 
     def things(self) -> Mapping[str, DumpObject]:
-        """Each object by its name."""
+        """Finish reading, and return the objects of the dump by name."""
         self._finish()
         return self._things
 
     def _entered(self, kind: str, name: str) -> Take:
+        """Return the function that reads the section which begins now. Subclasses implement this."""
         raise NotImplementedError
 
     def _finish(self) -> None:
+        """Read the section's last line if it did not end with a newline."""
         if self._rest[0]:
             self._take(b"".join((*self._rest, b"\n")))
         self._rest = [b""]
 
     def _named(self, name: str) -> DumpObject:
+        """Return the object with this name, creating it on first use."""
         return self._things.setdefault(name, DumpObject())
 
     def _text(self, data: bytes) -> bytes:
-        """Add all lines to the digest of the current object."""
+        """Add the whole lines to the digest of the current object, and return the incomplete last line."""
         lines, rest = whole(data)
         self._thing.digest += added(lines)
         return rest
@@ -71,14 +72,14 @@ def whole(data: bytes) -> tuple[bytes, bytes]:
 
 
 def added(lines: bytes) -> int:
-    """The sum of the digests of all lines, which does not depend on their order. Empty lines add nothing."""
-    each: Iterable[bytes] = lines.split(b"\n")
-    return sum(map(hash, each))
+    """Return the sum of the lines' hashes, which does not depend on their order. Empty lines add nothing."""
+    return sum(map(hash, lines.split(b"\n")))
 
 
 def heading(lines: bytes, title: Callable[[bytes], str]) -> tuple[int, int]:
-    """Start and end of the first heading (``-- ...``) that `title` recognises, without its dashes; (-1, -1)
-    if there is none.
+    """Find the first comment line (``-- TEXT``) for which `title` returns a name.
+
+    Return the start and end offsets of its TEXT, or (-1, -1) if there is none.
     """
     at = 0 if lines.startswith(b"-- ") else lines.find(b"\n-- ") + 1
     while at or lines.startswith(b"-- "):

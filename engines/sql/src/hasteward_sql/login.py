@@ -24,13 +24,14 @@ _NO_SERVER = re.compile(
 
 
 def login_hint(place: Place, *, given: bool) -> str:
-    """The options for a login in `place`. `given` is whether a password was sent."""
+    """Return a hint that names the password options for `place`. `given` is whether a password was sent."""
     option = "--secret-file FILE" if isinstance(place, HostRef) else "--secret-name SECRET --secret-key KEY"
     remedy = "check the password in" if given else "give the password with"
     return f"{remedy} {option}; --db-user NAME is its user"
 
 
 def _account_hint(user: str, place: Place) -> str:
+    """Return the hint for failed peer authentication: run as that system user, or use TCP with a password."""
     by_password = f"add --db-host 127.0.0.1 and {login_hint(place, given=False)}"
     if not isinstance(place, HostRef):
         return by_password
@@ -42,7 +43,10 @@ def _account_hint(user: str, place: Place) -> str:
 
 
 def connection_hint(said: str, place: Place, *, given: bool) -> str:
-    """The options to check after a client program has `said` this; "" if it is not about the connection."""
+    """Return which options to check after a client program's error output, `said`.
+
+    Return "" if the error is not about the connection. `given` is whether a password was sent.
+    """
     if _NO_CERTIFICATE.search(said):
         return f"check --db-cert and --db-key (files in {place}; the key has mode 600 and no passphrase)"
     if account := _OTHER_ACCOUNT.search(said):

@@ -24,7 +24,7 @@ from hasteward_sql.formatting import size_of
 
 MIB = 1024 * 1024
 #: more sessions wait for the one stream from the repository, and for the server's log
-_MOST = 16
+_MAX_SESSIONS = 16
 #: for a server on another machine, whose cores cannot be counted
 _UNKNOWN_CORES = 2
 #: what a session, its client and its digest need before anything is sorted
@@ -69,29 +69,37 @@ class Machine:
 
 
 def machine_question(place: Place) -> Question:
-    """The command whose answer `read_machine` takes."""
+    """Return the command that prints the cores, memory and cgroup limits of `place` for `read_machine`."""
     return Question(place, ["sh", "-c", _SCRIPT, "sh", "container" if _is_container(place) else ""])
 
 
 def _is_container(place: Place) -> bool:
+    """Return whether `place` is a pod, or is reached by a command such as ``docker exec``."""
     return isinstance(place, PodRef) or "exec" in place.prefix
 
 
 def read_machine(
     context: EngineContext, place: Place, answer: Captured | HastewardError, *, buffers: int
 ) -> Machine:
-    """`machine_of` with the limit in the spec of a pod. Only for a server that runs in `place` itself."""
+    """Return the cores and free memory from the `answer` to `machine_question` and the pod's memory limit.
+
+    Valid only for a server that runs in `place` itself. `buffers` is the size of its cache in bytes.
+    """
     limit = _pod_limit(context, place) if isinstance(place, PodRef) else _NO_POD
     return machine_of(answer, buffers=buffers, pod_limit=limit, contained=_is_container(place))
 
 
 def _pod_limit(context: EngineContext, pod: PodRef) -> Reading[int]:
+    """Read the smallest memory limit, in bytes, that the pod's spec sets for the pod or its container."""
     try:
         # a restore may list pods, but need not be allowed to get one
         listed = context.kubernetes.list(PODS, pod.namespace)
     except HastewardError as error:
         return Unread(error.message)
-    for spec in (item.get("spec", {}) for item in listed if item["metadata"]["name"] == pod.name):
+    for resource in listed:
+        if resource["metadata"]["name"] != pod.name:
+            continue
+        spec = resource.get("spec", {})
         containers = [item for item in spec.get("containers", ()) if pod.container in {item["name"], ""}]
         limits = [holder.get("resources", {}).get("limits", {}) for holder in (spec, *containers)]
         sizes = [int(size_of(str(limit["memory"]))) for limit in limits if "memory" in limit]
@@ -106,50 +114,76 @@ def machine_of(
     pod_limit: Reading[int] = _NO_POD,
     contained: bool = False,
 ) -> Machine:
-    """What the machine has, or the container if that has less.
+    """Parse the answer to `machine_question` into cores and free memory: the least of host, cgroups and pod.
+
+    `buffers` is the size of the server's cache in bytes, which a load will fill.
+    """
+    text = answer.stdout.decode("utf-8", "replace") if isinstance(answer, Captured) else ""
+    groups = [_numbers(group) for group in text.split("\n\n")]
+    contained |= "container" in groups[0]
+    memory = _free_memory(groups, buffers, pod_limit, contained=contained)
+    return Machine(_usable_cores(groups), memory, contained)
+
+
+def _usable_cores(groups: list[dict[str, list[int]]]) -> int | None:
+    """Return the cores of the host (the first group), capped by each cgroup's CPU quota; None if unknown."""
+    cores = list(groups[0].get("cores", []))
+    for group in groups:
+        v1_share = group.get("cpu.cfs_quota_us", []) + group.get("cpu.cfs_period_us", [])
+        share = group.get("cpu.max") or v1_share
+        if len(share) > 1:
+            quota, period = share[:2]
+            cores.append(math.ceil(quota / period))
+    return min(cores, default=None)
+
+
+def _free_memory(
+    groups: list[dict[str, list[int]]], buffers: int, pod_limit: Reading[int], *, contained: bool
+) -> int | None:
+    """Return the least free memory of the host (the first group), the cgroups and the pod; None if unknown.
 
     A load fills the server's `buffers`, which count against a limit only once they are touched. The shared
     memory in use is taken for the part that is touched already.
     """
-    text = answer.stdout.decode("utf-8", "replace") if isinstance(answer, Captured) else ""
-    groups = [_numbers(group) for group in text.split("\n\n")]
-    host = groups[0]
-    cores, memory = host.get("cores", []), [kib * 1024 for kib in host.get("MemAvailable:", [])]
-    measured = []
+    free = [kib * 1024 for kib in groups[0].get("MemAvailable:", [])]
+    cgroup_limits = []
     for group in groups:
-        share = group.get("cpu.max") or group.get("cpu.cfs_quota_us", []) + group.get("cpu.cfs_period_us", [])
-        if len(share) > 1:
-            cores.append(math.ceil(share[0] / share[1]))
-        if (most := group.get("memory.max")) and (used := group.get("memory.current")):
+        maximum = group.get("memory.max")
+        used = group.get("memory.current")
+        if maximum and used:
             untouched = max(0, buffers - sum(group.get("shmem", [])))
-            memory.append(most[0] - used[0] + sum(group.get("inactive_file", [])) - untouched)
-            measured += most
-    if isinstance(pod_limit, Known) and all(pod_limit.value < limit for limit in measured):
+            reclaimable = sum(group.get("inactive_file", []))
+            free.append(maximum[0] - used[0] + reclaimable - untouched)
+            cgroup_limits += maximum
+    if isinstance(pod_limit, Known) and all(pod_limit.value < limit for limit in cgroup_limits):
         # no cgroup tells what is in use, so half of what the buffers leave counts as free
-        memory.append((pod_limit.value - buffers) // 2)
-    contained |= "container" in host
-    unlimited = any(group.get("memory.max") == [] for group in groups)
-    if contained and isinstance(pod_limit, Unread) and not (measured or unlimited):
-        memory = []
-    return Machine(min(cores, default=None), max(0, min(memory)) if memory else None, contained)
+        free.append((pod_limit.value - buffers) // 2)
+    is_unlimited = any(group.get("memory.max") == [] for group in groups)
+    if contained and isinstance(pod_limit, Unread) and not (cgroup_limits or is_unlimited):
+        return None  # the container may have a limit that could not be read
+    return max(0, min(free)) if free else None
 
 
 def _numbers(text: str) -> dict[str, list[int]]:
-    """The numbers after each name; ``max`` and ``-1`` are none."""
-    lines = filter(None, map(str.split, text.splitlines()))
-    return {_V2_NAMES.get(name, name): list(map(int, filter(str.isdigit, words))) for name, *words in lines}
+    """Parse lines such as ``cpu.max 200000 100000``, under cgroup v2's names. Skip ``max`` and ``-1``."""
+    numbers = {}
+    for line in text.splitlines():
+        if line.strip():
+            name, *words = line.split()
+            numbers[_V2_NAMES.get(name, name)] = [int(word) for word in words if word.isdigit()]
+    return numbers
 
 
 def sessions(asked: int, machine: Machine, *, connections: int, busy: bool, sort_bytes: int) -> int:
-    """The number that the user has `asked` for, or one that suits the server; never more than it accepts.
+    """Return how many sessions a restore uses: as `asked`, or if that is 0, as cores and memory allow.
 
-    `connections` are the free ones; one is kept for ending the others. It is `busy` if others use it.
-    `sort_bytes` is the memory that its settings let a session take for building an index.
+    `connections` is the number of free connections; one is reserved for ending the sessions. The server is
+    `busy` if others use it. `sort_bytes` is the memory that a session may take for building an index.
     """
     if asked:
         return max(1, min(asked, connections - 1))
     cores = machine.cores or _UNKNOWN_CORES
-    limits = [_MOST, math.ceil(cores / 2) if busy else cores, connections // 2]
+    limits = [_MAX_SESSIONS, math.ceil(cores / 2) if busy else cores, connections // 2]
     if machine.memory is not None:
         limits.append(machine.memory // 2 // (sort_bytes + _SESSION_BYTES))
     elif machine.contained:
@@ -158,12 +192,12 @@ def sessions(asked: int, machine: Machine, *, connections: int, busy: bool, sort
 
 
 def sort_memory(machine: Machine, count: int) -> int:
-    """The bytes that each of `count` sessions can take for building an index without harm; 0 if unknown."""
+    """Return the bytes that each of `count` sessions can safely use to build an index; 0 if unknown."""
     return min(1024 * MIB, (machine.memory or 0) // 4 // count)
 
 
 def with_oom_kill(error: HastewardError) -> HastewardError:
-    """`error` with its likely cause and the remedy, if a program of a load got SIGKILL."""
+    """Return `error`, adding lack of memory as the likely cause if a program of the load got SIGKILL."""
     if not isinstance(error, RunFailed) or not _SIGKILL.search(error.message):
         return error
     return RunFailed(

@@ -9,7 +9,11 @@ from collections.abc import Sequence
 
 
 def revival_note(noun: str, databases: Sequence[str], expected: Sequence[str] | None) -> str:
-    """`noun` is "accounts" or "roles". `expected` has those that a backup shows; None without a backup."""
+    """Return the plan's warning that a recovery brings back accounts that were dropped since.
+
+    `noun` is "accounts" or "roles". `expected` names them according to the last backup; None without a
+    backup.
+    """
     note = f"{noun} that were dropped after this moment come back with their passwords and privileges"
     if databases:
         note += f", but only those with objects or privileges in {', '.join(databases)}"

@@ -24,7 +24,7 @@ _MOST_PARTS = 64
 
 
 def parts_needed(older: Spool, newer: Spool) -> int:
-    """The number of parts with which each fits into memory."""
+    """Return into how many parts the rows of both sides must be divided so that each fits into memory."""
     memory = older.size + newer.size + (older.rows + newer.rows) * _ROW_OVERHEAD
     return ceil(memory / _MEMORY)
 
@@ -32,7 +32,11 @@ def parts_needed(older: Spool, newer: Spool) -> int:
 def unmatched(
     storage: Storage, older: Blocks, newer: Blocks, *, parts: int, divisor: int = 1
 ) -> Generator[Surpluses]:
-    """The rows that do not cancel, part by part. `divisor` skips the digits of the hash that are used up."""
+    """Yield the rows that one side has more often than the other, part by part.
+
+    The rows are divided by their hash, recursively, until a part fits into memory. `divisor` skips the digits
+    of the hash that outer calls have used.
+    """
     if parts <= 1:
         yield _unmatched_in_memory(older, newer)
         return
@@ -57,6 +61,7 @@ def unmatched(
 
 
 def _unmatched_in_memory(older: Blocks, newer: Blocks) -> Surpluses:
+    """Return each row's count in `older` minus its count in `newer`, where the two differ."""
     older_counts = _counted(older)
     newer_counts = _counted(newer)
     differing = {row for row, _count in older_counts.items() ^ newer_counts.items()}
@@ -71,6 +76,7 @@ def _counted(blocks: Blocks) -> Counter[bytes]:
 
 
 def _divide(blocks: Blocks, parts: Sequence[Spool], divisor: int) -> None:
+    """Distribute the rows among `parts` by their hash, so that equal rows end up in the same part."""
     width = len(parts)
     buffers: list[list[bytes]] = [[] for _ in parts]
     memory = 0

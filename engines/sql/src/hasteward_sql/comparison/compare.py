@@ -92,7 +92,7 @@ class Comparison:
         self._repairs = {name: TableRepair(rows.storage, conflicts, table) for name, table in tables.items()}
 
     def result(self) -> RowComparison:
-        """The counts and notes of the tables that concern the user."""
+        """Return the counts and notes of the tables that concern the user."""
         names = sorted(filter(self._is_reported, self._older.keys() | self._newer.keys()))
         doubted: set[TableName] = set()
         for repair in self._repairs.values():
@@ -105,11 +105,14 @@ class Comparison:
         )
 
     def table_scripts(self) -> tuple[TableScript, ...]:
-        """What is put back, parents first."""
+        """Return what is put back, parents first."""
         names = [name for name, repair in self._repairs.items() if repair.inserts or repair.updates]
         return tuple(self._repairs[name].script() for name in self._relations.parents_first(names))
 
     def _find_differences(self, names: Sequence[TableName]) -> dict[TableName, Differences]:
+        """Compare the rows of these tables, skipping those that were not read or run out of temporary
+        space.
+        """
         rows, tables = self._rows, {}
         # the largest table frees the most space for the others
         for name in sorted(names, key=rows.size, reverse=True):
@@ -126,18 +129,26 @@ class Comparison:
         return tables
 
     def _passes_doubts_on(self, pair: TablePair) -> bool:
-        """Whether rows of the table can be equal by chance, and stand between a parent and its children."""
+        """Return whether the table's equal rows must be kept to carry doubts from its parents to its
+        children.
+
+        That is so if rows can be equal by chance: on diverged branches, or if they consist only of keys.
+        """
         is_between = bool(pair.foreign_keys and self._relations.children[pair.newer.name])
         return is_between and (self._scope.is_branch or pair.has_only_keys)
 
     def _why_unread(self, name: TableName) -> TableNote | None:
+        """Return the note that says why a table's rows are not available, or None if they are."""
         for side in (self._older, self._newer):
             if name in side and side[name].unread:
                 return side[name].unread
         return self._rows.given_up.get(name)
 
     def _is_reported(self, name: TableName) -> bool:
-        """A table that ``--table`` does not name is shown if rows return to it, or should but cannot."""
+        """Return whether the table appears in the result.
+
+        A table that ``--table`` does not name is shown if rows return to it, or should but cannot.
+        """
         if self._scope.asks_for(name) or name in self._rows.given_up:
             return True
         repair = self._repairs.get(name)
@@ -160,7 +171,7 @@ class Comparison:
 def _unrelated_tables(
     context: EngineContext, dialect: Dialect, source: RestoreSource, options: CompareOptions
 ) -> Counter[TableName]:
-    """The tables whose rows are not needed, with their bytes.
+    """Return the tables whose rows are not needed, with their bytes.
 
     A dump may have its foreign keys after all rows. Reading it twice saves the space for these tables.
     """
@@ -178,6 +189,7 @@ def _unrelated_tables(
 
 
 def _tables_to_skip(older: Tables, unrelated: Counter[TableName]) -> list[TableName]:
+    """Return the tables whose rows the live dump can omit: unread ones, then the largest unrelated ones."""
     unread = [name for name, table in older.items() if table.unread]
     large = [name for name, size in unrelated.most_common() if size >= _WORTH_SKIPPING]
     return (unread + large)[:_MOST_SKIPPED]
@@ -193,6 +205,7 @@ def _described(source: RestoreSource) -> str:
 def _comments(
     context: EngineContext, source: RestoreSource, options: CompareOptions, tables: Sequence[ComparedTable]
 ) -> Iterator[str]:
+    """Yield the opening comments of the script: what was compared, and the notes of each table."""
     live = f"the live data of {context.run.started:%Y-%m-%dT%H:%M:%SZ}"
     yield f"Puts rows of {_described(source)} back into database {options.database}."
     yield f"The snapshot was compared with {_described(options.against) if options.against else live}."

@@ -24,28 +24,29 @@ class Link:
     parent: Differences | None
 
     def needed_by(self, child_row: Sequence[bytes]) -> Reference | None:
-        """What a row of the child refers to; None if it has no parent."""
+        """Return the foreign key value by which a child row refers to its parent; None if it has a NULL."""
         return self._reference(self.child.pair.pick(child_row, self.key.columns))
 
     def offered_by(self, parent_row: Sequence[bytes]) -> Reference | None:
-        """What the children of a parent row refer to."""
+        """Return the value by which children refer to this parent row; None if NULL or not compared."""
         if self.parent is None:
             return None
         return self._reference(self.parent.pair.pick(parent_row, self.key.parent_columns))
 
     def needs(self, child_rows: Iterable[Row]) -> Iterator[tuple[int, Reference]]:
-        """Each row's id, with what it referred to in the snapshot."""
+        """Yield each child row's id with its foreign key value in the snapshot, skipping NULLs."""
         for row in child_rows:
             if reference := self.needed_by(row.older):
                 yield row.id, reference
 
     def offers(self, parent_rows: Iterable[Row]) -> Iterator[tuple[int, Reference]]:
-        """Each row's id, with what it offered in the snapshot."""
+        """Yield each parent row's id with the value that children referred to in the snapshot."""
         for row in parent_rows:
             if reference := self.offered_by(row.older):
                 yield row.id, reference
 
     def _reference(self, values: Sequence[bytes]) -> Reference | None:
+        """Return this link's id with the values as the parent's index compares them; None if one is NULL."""
         if NULL in values:
             return None
         if self.parent is None:
@@ -54,7 +55,10 @@ class Link:
 
 
 class Conflicts:
-    """`tables` are the compared tables. `uncompared` are those that both sides have, with unknown rows."""
+    """Decides which missing rows are unsafe to put back.
+
+    `tables` are the compared tables. `uncompared` are those that both sides have, but whose rows are unknown.
+    """
 
     def __init__(
         self,
@@ -78,7 +82,7 @@ class Conflicts:
                     self.links[table.name].append(Link(storage.new_id(), key, table, parent=None))
 
     def find(self, relations: Relations) -> None:
-        """Fill `graph`."""
+        """Record in `graph` which rows must not be put back, and pass each cause on to their descendants."""
         links = list(chain.from_iterable(self.links.values()))
         self._connect(links, State.MISSING)
         if self.scope.named:
@@ -92,7 +96,7 @@ class Conflicts:
         self.graph.spread()
 
     def is_doubtful(self, table: Differences, row: Row) -> bool:
-        """Whether a changed row may be another row that has got the same key."""
+        """Return whether a changed row may be another row that has got the same key."""
         if table.name in self.scope.trusted:
             return False
         if self.scope.is_branch:
@@ -105,7 +109,7 @@ class Conflicts:
         return bool(unexplained)
 
     def unlinked_columns(self, link: Link, row: Row) -> set[str]:
-        """The columns of a changed row that the deletion of its parent has set to NULL."""
+        """Return the columns of a changed row that the deletion of its parent has set to NULL."""
         if not link.key.sets_null:
             return set()
         pair = link.child.pair
@@ -118,19 +122,22 @@ class Conflicts:
         return set(columns)
 
     def why_blocked(self, link: Link, reference: Reference) -> set[Cause]:
-        """The causes for which no row may be given this parent."""
+        """Return the causes for which no row may be given this parent."""
         if link.parent is None and link.key.parent not in self.scope.trusted:
             return {Cause(Reason.UNKNOWN, link.key.parent)}
         return self.graph.why_blocked(reference)
 
     def _connect(self, links: Iterable[Link], state: State) -> None:
+        """Add the parent and child rows in this `state` to the graph, for each foreign key."""
         for link in links:
             if link.parent is not None:
                 self.graph.add_offers(link.offers(link.parent.rows(state)))
                 self.graph.add_needs(link.needs(link.child.rows(state)), cascades=not link.key.sets_null)
 
     def _hold_unwanted(self) -> None:
-        """Outside of the named tables, only the rows return that were deleted with a row of these tables."""
+        """Hold back missing rows outside the ``--table`` tables, unless they were deleted by their
+        cascades.
+        """
         named = [table for table in self._tables.values() if table.name in self.scope.named]
         self.graph.want(row.id for table in named for row in table.rows(State.MISSING))
         for table in self._tables.values():
@@ -138,8 +145,9 @@ class Conflicts:
             self.graph.hold(unwanted, Cause(Reason.NOT_ASKED, table.name))
 
     def _add_equal_rows(self, relations: Relations) -> None:
-        """Two branches that each made a customer 7 may each have made an equal cart 7 for that customer.
+        """Load the equal rows of the tables through which a doubt can reach a row to put back.
 
+        Two branches that each made a customer 7 may each have made an equal cart 7 for that customer.
         The items of the cart are then in doubt too. So equal rows pass doubts on, in the tables between a
         changed row and a row to put back.
         """
@@ -155,6 +163,9 @@ class Conflicts:
                 table.add_equal_rows()
 
     def _hold_uninsertable(self, table: Differences) -> None:
+        """Hold back the missing rows that the table cannot take, or whose unique value another row now
+        has.
+        """
         if not table.missing:
             return
         pair = table.pair
@@ -165,7 +176,7 @@ class Conflicts:
                 self.graph.hold(self._displaced(table, key), Cause(Reason.TAKEN, table.name))
 
     def _displaced(self, table: Differences, key: Sequence[str]) -> Iterator[int]:
-        """The missing rows whose value in a unique key now belongs to a new or changed row."""
+        """Yield the missing rows whose value in a unique key now belongs to a new or changed row."""
         pair = table.pair
         live_rows = chain(table.rows(State.NEW), table.rows(State.CHANGED))
         taken = ValueSet(self._storage, (pair.folded(key, pair.pick(row.newer, key)) for row in live_rows))
@@ -175,6 +186,11 @@ class Conflicts:
                 yield row.id
 
     def _block_doubtful_parents(self, link: Link) -> None:
+        """Keep children from being attached to a parent that may be a different row now.
+
+        That is a parent that was not compared, has changed without explanation, or has lost the referenced
+        value.
+        """
         parent, name = link.parent, link.key.parent
         if parent is None:
             if name not in self.scope.trusted:

@@ -88,22 +88,22 @@ class Dialect(Protocol):
     """One kind of server. An instance serves one comparison of one database."""
 
     def sections(self, manifest: Manifest) -> Collection[str]:
-        """The keys of the sections to read. Raises InvalidInput if the snapshot lacks the database."""
+        """Return the keys of the sections to read. Raises InvalidInput if the snapshot lacks the database."""
 
     def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
-        """A reader for one dump. The last reader that is asked for gets the newer side."""
+        """Return a reader for one dump. The last reader that is asked for gets the newer side."""
 
     def shown(self, table: TableName) -> str:
-        """The name as ``--table`` takes it."""
+        """Return the name as ``--table`` takes it."""
 
     def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
-        """The table that the user means. Raises InvalidInput if the name is ambiguous."""
+        """Return the table that the user means. Raises InvalidInput if the name is ambiguous."""
 
     def keeps_values(self, old: Column, new: Column) -> bool:
         """Whether values have the same spelling and meaning in both types, as in ``int`` and ``bigint``."""
 
     def write_script(self, script: Script) -> Iterable[bytes]:
-        """The SQL, in pieces."""
+        """Return the SQL, in pieces."""
 
     def client(self) -> tuple[str, ...]:
         """See `RowComparison.client`."""

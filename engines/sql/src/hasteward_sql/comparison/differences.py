@@ -90,7 +90,7 @@ class Differences:
         self.new -= self.changed
 
     def add_equal_rows(self) -> None:
-        """Make `State.EQUAL` available, if these rows were kept."""
+        """Also store the rows that are equal on both sides, if `find` was told to keep them."""
         if self._kept is None or not self.is_matched:
             return
         for lines in self._older_rows(self._kept.blocks()):
@@ -98,7 +98,7 @@ class Differences:
             self.equal += self._storage.write(_INSERT + "ON CONFLICT DO NOTHING", records)
 
     def has(self, state: State) -> bool:
-        """Whether a row is in this state."""
+        """Return whether a row is in this state."""
         counts = {
             State.MISSING: self.missing,
             State.NEW: self.new,
@@ -108,7 +108,7 @@ class Differences:
         return counts[state] > 0
 
     def rows(self, state: State) -> Iterable[Row]:
-        """The rows in this state, in the order of their keys."""
+        """Return the rows in this state, in the order of their keys."""
         return self._select(state) if self.has(state) else ()
 
     def _select(self, state: State) -> Iterator[Row]:
@@ -117,12 +117,16 @@ class Differences:
             yield Row(row_id, _values(older), _values(newer))
 
     def _older_rows(self, blocks: Blocks) -> Blocks:
+        """Return the older side's rows in comparable form: shared columns only, and fractions padded."""
         blocks = self._compared_columns(blocks, self.pair.older)
         if not self.pair.zeros:
             return blocks
         return (list(map(self._with_zeros, lines)) for lines in blocks)
 
     def _with_zeros(self, line: bytes) -> bytes:
+        """Append zeros to the values of columns that have gained fractional digits, as the newer dump
+        does.
+        """
         values = line.split(SEPARATOR)
         for name, zeros in self.pair.zeros.items():
             position = self.pair.positions[name]
@@ -131,12 +135,14 @@ class Differences:
         return SEPARATOR.join(values)
 
     def _compared_columns(self, blocks: Blocks, table: Table) -> Blocks:
+        """Reduce the rows of one side, defined by `table`, to the columns that are compared."""
         if table.column_names == self.pair.names:
             return blocks
         positions = [table.column_names.index(name) for name in self.pair.names]
         return (_narrowed(lines, positions) for lines in blocks)
 
     def _count(self, surpluses: Surpluses) -> None:
+        """Count the older side's surplus rows as missing, and the newer side's as new."""
         for surplus in surpluses.values():
             if surplus > 0:
                 self.missing += surplus
@@ -144,6 +150,7 @@ class Differences:
                 self.new -= surplus
 
     def _records(self, surpluses: Surpluses) -> Iterator[Record]:
+        """Yield (table id, key, older row, newer row) for each unmatched row; nothing without a key."""
         if not self.pair.key:
             return
         # rows that are stored in the order of their keys are read from far fewer pages
@@ -174,5 +181,5 @@ def _narrowed(lines: list[bytes], positions: Sequence[int]) -> list[bytes]:
 
 
 def _sortable(value: bytes) -> bytes:
-    """Numbers get their length in front, so that a reviewer finds 9 before 10."""
+    """Prefix a number with its length, so that bytewise order shows a reviewer 9 before 10."""
     return b"%02d %b" % (len(value) if value.isdigit() else 0, value)

@@ -16,7 +16,7 @@ _FIXED_DIGITS = re.compile(
 
 
 def added_zeros(old: Column, new: Column) -> bytes:
-    """What a dump of the new type appends to a value of the old type; empty for any other change."""
+    """Return what a dump of the new type appends to a value of the old type; empty for any other change."""
     old_type = _FIXED_DIGITS.fullmatch(old.type)
     new_type = _FIXED_DIGITS.fullmatch(new.type)
     if old_type is None or new_type is None or old_type["kind"] != new_type["kind"]:

@@ -83,7 +83,7 @@ class Cause:
 
 
 class RowGraph:
-    """Rows are given by their `Row.id`."""
+    """The foreign key references between rows, and which rows are held back. Rows are given by `Row.id`."""
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
@@ -93,7 +93,7 @@ class RowGraph:
             self._sql.execute(statement)
 
     def add_offers(self, offers: Iterable[tuple[int, Reference]]) -> None:
-        """Record parent rows."""
+        """Record parent rows, each with the value by which children can refer to it."""
         records = ((row, link, value) for row, (link, value) in offers)
         self._storage.write("INSERT INTO offers VALUES (?, ?, ?)", records)
 
@@ -108,16 +108,16 @@ class RowGraph:
         self._sql.execute(_SPREAD_WANTED)
 
     def is_wanted(self, row: int) -> bool:
-        """Whether `want` has reached the row."""
+        """Return whether `want` has reached the row."""
         return self._sql.execute("SELECT 1 FROM wanted WHERE row = ?", (row,)).fetchone() is not None
 
     def hold(self, rows: Iterable[int], cause: Cause) -> None:
-        """Hold rows back."""
+        """Record that these rows must not be put back, and why."""
         number = self._register(cause)
         self._storage.write("INSERT OR IGNORE INTO held VALUES (?, ?)", ((row, number) for row in rows))
 
     def block(self, references: Iterable[Reference], cause: Cause) -> None:
-        """Block references."""
+        """Record that no child may be attached to these parent values, and why."""
         number = self._register(cause)
         records = ((link, value, number) for link, value in references)
         self._storage.write("INSERT OR IGNORE INTO blocked VALUES (?, ?, ?)", records)
@@ -128,17 +128,17 @@ class RowGraph:
         self._sql.execute(_BLOCK_OFFERS)
 
     def why_held(self, row: int) -> set[Cause]:
-        """The causes that hold a row back; empty if it is free."""
+        """Return the causes that hold a row back; empty if it is free."""
         numbers = self._sql.execute("SELECT cause FROM held WHERE row = ?", (row,))
         return {self._causes[number] for (number,) in numbers}
 
     def why_blocked(self, reference: Reference) -> set[Cause]:
-        """The causes that block a reference; empty if it is free."""
+        """Return the causes that block a reference; empty if it is free."""
         numbers = self._sql.execute("SELECT cause FROM blocked WHERE link = ? AND value = ?", reference)
         return {self._causes[number] for (number,) in numbers}
 
     def is_parent_missing(self, reference: Reference) -> bool:
-        """Whether a missing row offers the reference."""
+        """Return whether a missing row offers the reference."""
         query = (
             "SELECT 1 FROM offers CROSS JOIN differences ON id = row"
             " WHERE link = ? AND value = ? AND newer IS NULL LIMIT 1"
@@ -146,5 +146,6 @@ class RowGraph:
         return self._sql.execute(query, reference).fetchone() is not None
 
     def _register(self, cause: Cause) -> int:
+        """Store a cause, and return the number that stands for it in SQLite."""
         self._causes.append(cause)
         return len(self._causes) - 1

@@ -39,7 +39,7 @@ class StoredRows:
                 return
 
     def size(self, table: TableName) -> int:
-        """The bytes of a table on both sides."""
+        """Return the bytes of a table on both sides."""
         return self.older[table].size + self.newer[table].size
 
     def give_up(self, table: TableName, error: NoSpace) -> None:

@@ -123,19 +123,19 @@ class TablePair:
         )
 
     def compares(self, columns: Sequence[str]) -> bool:
-        """Whether all these columns are compared."""
+        """Return whether all these columns are compared."""
         return all(name in self.positions for name in columns)
 
     def pick(self, row: Sequence[bytes], columns: Sequence[str]) -> list[bytes]:
-        """The values of some columns of a row."""
+        """Return the values of some columns of a row."""
         return [row[self.positions[name]] for name in columns]
 
     def differing(self, older: Sequence[bytes], newer: Sequence[bytes]) -> list[str]:
-        """The columns in which two rows differ."""
+        """Return the columns in which two rows differ."""
         return [name for name, old, new in zip(self.names, older, newer, strict=True) if old != new]
 
     def folded(self, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
-        """The `values` as an index on `columns` compares them."""
+        """Return the `values` as an index on `columns` compares them."""
         spellings = []
         for name, value in zip(columns, values, strict=True):
             fold = self.newer.column(name).fold

@@ -45,7 +45,7 @@ class TableRepair:
         self._count_changed()
 
     def script(self) -> TableScript:
-        """The table's part of the script. Its rows are read from the storage when they are written."""
+        """Return the table's part of the script. Its rows are read from the storage when they are written."""
         pair = self._pair
         groups = [
             UpdateGroup(columns, count, partial(self._updates, columns))
@@ -61,6 +61,7 @@ class TableRepair:
         )
 
     def _count_missing(self) -> None:
+        """Count the missing rows that will be inserted, and the requested ones that are held back."""
         graph = self._conflicts.graph
         for row in self.table.rows(State.MISSING):
             causes = graph.why_held(row.id)
@@ -71,6 +72,7 @@ class TableRepair:
                 self._leave_out(causes)
 
     def _count_changed(self) -> None:
+        """Count the changed rows that will be updated, by their columns, and those that are left out."""
         for row in self.table.rows(State.CHANGED):
             columns = self._columns_to_restore(row)
             causes = self._why_not_updated(row, columns)
@@ -80,6 +82,7 @@ class TableRepair:
                 self._leave_out(causes)
 
     def _leave_out(self, causes: set[Cause]) -> None:
+        """Count a row that is not put back: once for each cause, and once if it is a conflict."""
         self.left_out.update(causes)
         self.conflicts += any(cause.is_conflict for cause in causes)
 
@@ -94,7 +97,7 @@ class TableRepair:
                 yield Update(current=row.newer, restored=self._pair.pick(row.older, columns))
 
     def _columns_to_restore(self, row: Row) -> tuple[str, ...]:
-        """The named columns that differ, and the foreign keys whose parent returns."""
+        """Return the named columns that differ, and the foreign keys whose parent returns."""
         columns = set(self.named_columns)
         for link in self._links:
             unlinked = self._conflicts.unlinked_columns(link, row)
@@ -106,6 +109,7 @@ class TableRepair:
         return tuple(name for name in self._pair.differing(row.older, row.newer) if name in columns)
 
     def _why_not_updated(self, row: Row, columns: Sequence[str]) -> set[Cause]:
+        """Return the causes that forbid restoring these columns of a changed row; empty if it is safe."""
         if self._conflicts.scope.is_branch and self._conflicts.is_doubtful(self.table, row):
             return {Cause(Reason.DIFFERS, self.table.name)}
         if columns and self._pair.obstacle:
@@ -122,9 +126,13 @@ class TableRepair:
         return causes
 
     def _has_twin(self, row: Row) -> bool:
+        """Return whether a new row has this missing row's content, which suggests that its key was
+        updated.
+        """
         if not self._content_columns or not self.table.new:
             return False
         return self._content(row.older) in self._new_contents
 
     def _content(self, values: Sequence[bytes]) -> bytes:
+        """Return a row's values without its key and update timestamps, to recognise it under another key."""
         return SEPARATOR.join(self._pair.pick(values, self._content_columns))

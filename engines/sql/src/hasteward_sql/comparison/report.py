@@ -56,7 +56,7 @@ _MIGRATION_TABLES = {
 
 
 def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) -> ComparedTable:
-    """The result for a table that both sides have."""
+    """Return the result for a table that both sides have."""
     table = repair.table
     counts = RowCounts(
         missing=table.missing,
@@ -79,18 +79,19 @@ def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) ->
 
 
 def dropped_table(name: str, rows: int) -> ComparedTable:
-    """The result for a table that only the snapshot has."""
+    """Return the result for a table that only the snapshot has."""
     text = "no table has this name now, so no rows are put back; `restore --table` restores a dropped table"
     return ComparedTable(name, RowCounts(missing=rows), (TableNote("rows.dropped_table", text),))
 
 
 def created_table(name: str, rows: int) -> ComparedTable:
-    """The result for a table that the snapshot lacks."""
+    """Return the result for a table that the snapshot lacks."""
     note = TableNote("rows.new_table", "the table is not in the snapshot")
     return ComparedTable(name, RowCounts(new=rows), (note,))
 
 
 def _obstacles(repair: TableRepair) -> Iterator[TableNote]:
+    """Yield notes on why no rows can be put back into the table."""
     table, pair = repair.table, repair.table.pair
     obstacle = pair.insert_obstacle if table.missing else pair.obstacle
     if obstacle and (table.missing or table.changed or pair.lost or pair.retyped):
@@ -103,6 +104,7 @@ def _obstacles(repair: TableRepair) -> Iterator[TableNote]:
 
 
 def _left_out(dialect: Dialect, repair: TableRepair, *, is_branch: bool) -> Iterator[TableNote]:
+    """Yield a note for each cause of rows being left out, with their number."""
     wordings = _LEFT_OUT_OF_BRANCH if is_branch else _LEFT_OUT
     for cause in sorted(repair.left_out, key=lambda cause: (cause.reason.value, cause.table)):
         if cause.reason is Reason.OBSTACLE and cause.table == repair.table.name:
@@ -159,6 +161,7 @@ def _about_updates(repair: TableRepair) -> Iterator[TableNote]:
 
 
 def _about_writes(repair: TableRepair) -> Iterator[TableNote]:
+    """Yield warnings about side effects of the script: rounded FLOAT values, and triggers that fire."""
     pair = repair.table.pair
     written = set(pair.names) if repair.inserts else _updated_columns(repair)
     if rounded := sorted(name for name in written if pair.older.column(name).is_rounded):

@@ -23,11 +23,11 @@ class Relations:
                 self.children[key.parent].add(table.name)
 
     def with_ancestors(self, tables: Iterable[TableName]) -> set[TableName]:
-        """The tables, their parents, the parents of these, and so on."""
+        """Return the tables, their parents, the parents of these, and so on."""
         return _reachable(tables, self.parents)
 
     def with_descendants(self, tables: Iterable[TableName]) -> set[TableName]:
-        """The tables, their children, the children of these, and so on."""
+        """Return the tables, their children, the children of these, and so on."""
         return _reachable(tables, self.children)
 
     def parents_first(self, tables: Iterable[TableName]) -> list[TableName]:
@@ -51,11 +51,11 @@ class Scope:
     is_branch: bool
 
     def asks_for(self, table: TableName) -> bool:
-        """Whether all missing rows of the table are wanted."""
+        """Return whether all missing rows of the table are wanted."""
         return not self.named or table in self.named
 
     def compares(self, table: TableName) -> bool:
-        """Whether the rows of the table are needed."""
+        """Return whether the rows of the table are needed."""
         return not self.named or table in self.related
 
 
@@ -101,6 +101,7 @@ def _find_table(dialect: Dialect, tables: Mapping[TableName, Table], flag: str, 
 
 
 def _find_column(dialect: Dialect, tables: Mapping[TableName, Table], typed: str) -> tuple[TableName, str]:
+    """Resolve the TABLE.COLUMN of ``--changed``, trying each dot as the separator."""
     # both names may contain dots
     dots = [position for position, character in enumerate(typed) if character == "."]
     for dot in reversed(dots):
@@ -115,6 +116,7 @@ def _find_column(dialect: Dialect, tables: Mapping[TableName, Table], typed: str
 
 
 def _column_to_restore(table: Table, shown: str, typed: str) -> str:
+    """Return the stored name of a ``--changed`` column. Raise InvalidInput if unknown or in the key."""
     bare = typed.strip('"`')
     exact = [name for name in table.column_names if name in {typed, bare}]
     matches = exact or [name for name in table.column_names if name.casefold() == bare.casefold()]

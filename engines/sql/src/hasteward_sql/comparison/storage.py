@@ -56,7 +56,7 @@ class Storage:
         self._ids = count(1)
 
     def new_id(self) -> int:
-        """A number that nothing else in this storage has."""
+        """Return a number that nothing else in this storage has."""
         return next(self._ids)
 
     def require_space(self, size: int) -> None:
@@ -75,6 +75,7 @@ class Storage:
         return self.sql.executemany(statement, self._while_space_lasts(records)).rowcount
 
     def _while_space_lasts(self, records: Iterable[Record]) -> Iterator[Record]:
+        """Yield the records, checking the free space after each batch. Raise NoSpace when it runs out."""
         size = 0
         for record in records:
             size += _RECORD_OVERHEAD

@@ -14,7 +14,7 @@ from hasteward_sql.mysql.quoting import identifier, qualified
 
 
 def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
-    """The checks before the first write, which also lock the rows that will be updated."""
+    """Yield the checks before the first write, which also lock the rows that will be updated."""
     table = rows.table.name
     yield steps.stop_if(
         f"(SELECT COUNT(*) FROM {rows.name} AS staged WHERE NOT ({rows.is_row})) <> {rows.statement_count}",
@@ -42,6 +42,7 @@ def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
 
 
 def _check_current(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    """Yield steps that lock the rows to update, and stop if one is gone or changed since the comparison."""
     yield _check_present(steps, rows, "a row to update is gone")
     restored = {name: name for name in rows.written}
     yield steps.stop_if(
@@ -61,6 +62,7 @@ def _check_current(steps: StepChain, rows: StagedRows) -> Iterator[str]:
 
 
 def _check_present(steps: StepChain, rows: StagedRows, reason: str) -> str:
+    """Return a step that stops the script if a staged row has no live row with its key."""
     return steps.stop_if(
         f"{rows.is_row} AND {is_absent('live', rows.change.key)}",
         f"table {rows.table.name}: {reason}",
@@ -70,12 +72,15 @@ def _check_present(steps: StepChain, rows: StagedRows, reason: str) -> str:
 
 
 def is_absent(alias: str, key: Sequence[str]) -> str:
-    """IS NULL would also be true of the date 0000-00-00."""
+    """Return the condition that a LEFT JOIN found no row. IS NULL would also match the date 0000-00-00."""
     return f"{alias}.{identifier(key[0])} <=> NULL"
 
 
 def check_unique(steps: StepChain, rows: StagedRows, lock: str = "") -> Iterator[str]:
-    """The server enforces unique keys too, but MariaDB's error does not name the table."""
+    """Yield steps that stop the script if a live row has a unique value of a row to insert.
+
+    The server enforces unique keys too, but MariaDB's error does not name the table.
+    """
     for key in rows.other_keys:
         reason = f"table {rows.table.name}: another row has the unique {', '.join(key)} of a missing row"
         yield steps.stop_if(rows.is_row, reason, source=rows.joined(key=key), lock=lock)
@@ -118,7 +123,10 @@ def check_stored(steps: StepChain, rows: StagedRows) -> Iterator[str]:
 
 
 def _check_no_doubles(steps: StepChain, rows: StagedRows) -> str:
-    """Both counts are of the transaction's snapshot, so rows of other sessions are not among the added."""
+    """Return a step that stops the script if triggers made the table grow by more than the reviewed rows.
+
+    Both counts are of the transaction's snapshot, so rows of other sessions are not among the added.
+    """
     added = f"(SELECT COUNT(*) FROM {identifier(rows.table.name)}) - {_earlier_count(rows)}"
     reviewed = f"(SELECT NULLIF(COUNT(*), 0) FROM {rows.name} AS staged WHERE {rows.is_row})"
     return steps.stop_if(
@@ -129,17 +137,18 @@ def _check_no_doubles(steps: StepChain, rows: StagedRows) -> str:
 
 
 def _earlier_count(rows: StagedRows) -> str:
-    """The variable with the number of live rows before the first write."""
+    """Return the variable with the number of live rows before the first write."""
     return f"@{rows.name}"
 
 
 def differs(rows: StagedRows, columns: Mapping[str, str]) -> str:
-    """The condition that any of these live columns differs from its staged column."""
+    """Return the condition that any of these live columns differs from its staged column."""
     conditions = [_is_same(rows, live, staged) for live, staged in columns.items()]
     return "NOT (" + "\n    AND ".join(conditions) + ")"
 
 
 def _is_same(rows: StagedRows, column: str, staged_column: str) -> str:
+    """Return the NULL-safe condition that a live value equals the staged one, regardless of collation."""
     live, staged = f"live.{identifier(column)}", f"staged.{identifier(staged_column)}"
     same_bytes = f"CAST({live} AS BINARY) <=> CAST({staged} AS BINARY)"
     column_type = rows.type_of(column)

@@ -39,7 +39,7 @@ def spelling(column_type: str) -> str:
 
 
 def fold_of(column_type: str, collation: str) -> Callable[[bytes], bytes] | None:
-    """Return `Column.fold`.
+    """Return a function that normalises values as the server compares them, or None if none is needed.
 
     In doubt, values stay different: the server then stops the script at the duplicate, whereas taking two
     keys for one would hide a lost row.

@@ -84,7 +84,7 @@ def read_definition(schema: str, name: str, create: bytes) -> DumpedTable:
 
 
 def _keywords(sql: bytes) -> str:
-    """The text without names and strings, which may contain any word."""
+    """Return the text without names and strings, which may contain any word."""
     return _QUOTED.sub(b"''", sql).decode(errors="replace")
 
 
@@ -93,6 +93,7 @@ def _names(sql: bytes) -> tuple[str, ...]:
 
 
 def _collation(keywords: str) -> str:
+    """Return the collation that a definition names or implies by its character set, or ""."""
     if collation := re.search(r" COLLATE[ =](\w+)", keywords):
         return collation[1]
     charset = re.search(r" (?:CHARACTER SET |CHARSET=)(\w+)", keywords)
@@ -102,6 +103,7 @@ def _collation(keywords: str) -> str:
 
 
 def _add_column(table: DumpedTable, match: re.Match[bytes], default_collation: str) -> None:
+    """Record a column from its name, type and attributes in `match`. Generated columns are skipped."""
     name, column_type = unquoted(match[1]), match[2].decode(errors="replace")
     attributes = _keywords(match[3])
     if " GENERATED ALWAYS AS ROW END" in attributes:
@@ -127,7 +129,10 @@ def _add_column(table: DumpedTable, match: re.Match[bytes], default_collation: s
 
 
 def _add_key(table: DumpedTable, match: re.Match[bytes]) -> None:
-    """A key on prefixes counts too: values whose prefixes are unique are unique themselves."""
+    """Record a primary or unique key, if all its columns are stored.
+
+    A key on prefixes counts too: values whose prefixes are unique are unique themselves.
+    """
     key = tuple(name for name in _names(match[1]) if name != table.row_end)
     if key and table.stored.keys() >= set(key):
         table.unique_keys.append(key)

@@ -44,14 +44,14 @@ class MysqlDialect:
         return name.lower() if self._lower_case else name
 
     def sections(self, manifest: Manifest) -> Collection[str]:
-        """The schema's tables, and its programs for the triggers."""
+        """Return the schema's tables, and its programs for the triggers."""
         spellings = {self._fold_name(name): name for name in catalog_of(manifest).get("schemas", {})}
         schema = spellings.get(self._fold_name(self._schema), self._schema)
         check_source(manifest, [schema])
         return [f"tables:{schema}", f"programs:{schema}"]
 
     def selection(self, without_rows: Sequence[TableName]) -> Selection:
-        """What the live dump must hold.
+        """Return what the live dump must hold.
 
         The dump program ignores the case of the names that it leaves out, so `Orders` keeps its rows if there
         is also a table `orders`.
@@ -61,16 +61,16 @@ class MysqlDialect:
         return Selection(databases=(self._schema,), exclude_table_data=tuple(map(glob.escape, names)))
 
     def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> SchemaReader:
-        """A reader for one dump."""
+        """Return a reader for one dump."""
         self._readers.append(SchemaReader(self._schema, take_rows, wants_rows, self._fold_name))
         return self._readers[-1]
 
     def shown(self, table: TableName) -> str:
-        """The name without schema and quotes."""
+        """Return the name without schema and quotes."""
         return table[0]
 
     def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
-        """The table of this name, which may also be given in backticks or with its schema."""
+        """Return the table of this name, which may also be given in backticks or with its schema."""
         for name in (typed, unquoted(typed.removeprefix(f"{self._schema}."))):
             table = (self._fold_name(name),)
             if table in tables:
@@ -78,13 +78,13 @@ class MysqlDialect:
         return None
 
     def keeps_values(self, old: Column, new: Column) -> bool:
-        """Whether both types are dumped alike."""
+        """Return whether both types are dumped alike."""
         return spelling(old.type) == spelling(new.type)
 
     def write_script(self, script: Script) -> Iterable[bytes]:
-        """The SQL, for the tables as the newer side defines them."""
+        """Return the SQL, for the tables as the newer side defines them."""
         return write_script(replace(script, database=self._schema), self._readers[-1].tables, self._run_id)
 
     def client(self) -> tuple[str, ...]:
-        """The command that applies the script."""
+        """Return the command that applies the script."""
         return (*self._client, f"--database={self._schema}")

@@ -51,6 +51,7 @@ class _RowConverter:
                 self.flush()
 
     def flush(self) -> None:
+        """Pass on the buffered whole rows as tab-separated lines, unless their number of columns is wrong."""
         # A line break is always between rows, because those in values are escaped.
         end = self._held.rfind(b"\n") + 1
         lines = as_lines(bytes(self._held[:end]))
@@ -63,6 +64,7 @@ class _RowConverter:
             self._take_rows((self.table.name,), lines)
 
     def _stored_values(self, lines: bytes) -> Iterator[bytes]:
+        """Yield the lines without generated columns, and without the history rows of a versioned table."""
         for line in lines.split(b"\n")[:-1]:
             values = line.split(SEPARATOR)
             if self._row_end is None or values[self._row_end] in _CURRENT:
@@ -132,6 +134,7 @@ class SchemaReader:
         return tables
 
     def _follow(self, unit: Unit) -> None:
+        """Handle one unit of the dump: a table's definition, the head of an INSERT, or its rows."""
         if unit.kind is Kind.ROWS and self._converter:
             self._converter.add(unit.data)
         elif unit.kind is Kind.INSERT and unit.data != self._head:
@@ -152,6 +155,7 @@ class SchemaReader:
         self.tables[name] = table
 
     def _end_rows(self) -> None:
+        """Flush the current table's rows, and mark the table as torn if they did not fit its definition."""
         if self._converter:
             self._converter.flush()
             if not self._converter.fits:
@@ -159,6 +163,7 @@ class SchemaReader:
         self._converter = None
 
     def _add_trigger_feeds(self) -> None:
+        """Record which columns get their numbers from a sequence through a trigger."""
         for feed in feeds_of_programs(self._schema, bytes(self._programs)):
             schema, name = feed.holder.table
             table = self.tables.get(self._fold_name(name))
@@ -166,7 +171,11 @@ class SchemaReader:
                 table.feeds.append(feed)
 
     def _add_filled_tables(self) -> None:
-        """A program may spell names in any case, if the server ignores it."""
+        """Record for each table which other tables its INSERT triggers insert into.
+
+        Names are compared in lower case, because a program may spell them in any case if the server ignores
+        it.
+        """
         schema = self._schema.lower()
         programs = StoredPrograms()
         for statement in list(statements(bytes(self._programs)))[1:]:
@@ -178,7 +187,7 @@ class SchemaReader:
             self.tables[name].fills = {inserts[write] for write in caused if write in inserts}
 
     def _triggers(self) -> defaultdict[tuple[str, bytes], list[str]]:
-        """The names of the triggers, by table and event."""
+        """Return the names of the triggers, by table and event."""
         programs = bytes(self._programs)
         tables = trigger_tables(programs)
         triggers = defaultdict(list)
@@ -192,6 +201,7 @@ class SchemaReader:
         return triggers
 
     def _unread(self, catalog: Catalog) -> dict[str, TableNote]:
+        """Return, by table, why the dump lacks its rows or may have wrong ones."""
         notes = {}
         for name in self._torn:
             notes[name] = TableNote("rows.in_doubt", "its columns were changed while it was dumped")
@@ -206,7 +216,7 @@ class SchemaReader:
         return notes
 
     def _foreign_keys(self, table: DumpedTable) -> Iterator[ForeignKey]:
-        """The keys between stored columns of this schema. Only the script checks the other keys."""
+        """Yield the keys between stored columns of this schema. Only the script checks the other keys."""
         for key in table.references:
             parent = self.tables.get(key.parent)
             if key.schema or parent is None:
@@ -222,13 +232,13 @@ def _is_our_table(name: str) -> bool:
 
 
 def _stored_names(table: DumpedTable, names: Sequence[str]) -> tuple[str, ...]:
-    """A foreign key may spell a column in another case than its table does."""
+    """Return the stored columns among `names` in the table's spelling; a foreign key's case may differ."""
     spellings = {name.lower(): name for name in table.stored}
     return tuple(spellings[name.lower()] for name in names if name.lower() in spellings)
 
 
 def _exact_keys(table: DumpedTable) -> list[tuple[str, ...]]:
-    """A rounded value finds no row, or the wrong one."""
+    """Return the unique keys without FLOAT columns, whose rounded values find no row or the wrong one."""
     rounded = {column.name for column in table.stored.values() if column.is_rounded}
     return [key for key in table.unique_keys if rounded.isdisjoint(key)]
 

@@ -40,7 +40,7 @@ SET @hasteward_accept_trigger_changes = FALSE;
 
 
 def write_script(script: Script, tables: Mapping[str, DumpedTable], run_id: str) -> Iterator[bytes]:
-    """The SQL, in pieces. `run_id` keeps apart the temporary tables of two files in one session."""
+    """Yield the SQL, in pieces. `run_id` keeps apart the temporary tables of two files in one session."""
     yield "".join(map(comment, script.comments)).encode()
     staged = _staged_rows(script, tables, run_id)
     if not staged:
@@ -55,6 +55,7 @@ def write_script(script: Script, tables: Mapping[str, DumpedTable], run_id: str)
 
 
 def _staged_rows(script: Script, tables: Mapping[str, DumpedTable], run_id: str) -> list[StagedRows]:
+    """Plan a temporary table for each group of updates, and one for each table's inserts (group None)."""
     staged: list[StagedRows] = []
     for change in script.tables:
         # updates come first, because they may free a unique value for a missing row
@@ -70,12 +71,16 @@ def _staged_rows(script: Script, tables: Mapping[str, DumpedTable], run_id: str)
 
 
 def _creates_rows(filler: DumpedTable, table: DumpedTable) -> bool:
-    """A trigger that adds a row's parent expects that the parent may exist, so that one still comes first."""
+    """Return whether triggers of `filler` insert into `table`, so that `table` must be written later.
+
+    A parent of `filler` is exempt: a trigger that adds a row's parent expects that it may exist.
+    """
     is_parent = any(key.parent == table.name for key in filler.references)
     return table.name in filler.fills and not is_parent
 
 
 def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> Iterator[str]:
+    """Yield the start of the script: settings, session setup, temporary tables, and the transaction."""
     yield _CHARSET
     checks_whole_rows = "TRUE" if script.checks_whole_rows else "FALSE"
     yield _SETTINGS.format(database=text_sql(script.database), checks_whole_rows=checks_whole_rows)
@@ -95,6 +100,7 @@ def _heading(rows: StagedRows) -> str:
 
 
 def _applying(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
+    """Yield the part of the script that checks the live rows, writes, verifies the result, and commits."""
     yield "\n" + comment("Check the live rows. A step acts only if all earlier steps have succeeded.")
     for rows in staged:
         yield from checks_before(steps, rows)
@@ -116,7 +122,9 @@ def _applying(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
 
 
 def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
-    """The server checks foreign keys wherever an order allows it: only then does Galera notice that another
+    """Yield the UPDATE and INSERT steps. Foreign keys in a cycle are checked after all of them.
+
+    The server checks foreign keys wherever an order allows it: only then does Galera notice that another
     member deletes a parent at the same time.
     """
     awaited = {rows.table.name for rows in staged if rows.group is None}
@@ -142,26 +150,35 @@ def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
 
 
 def _writing_order(rows: StagedRows) -> tuple[bool, int]:
-    """A trigger fails if its row exists. A table comes after its fillers, because it also counts theirs."""
+    """Return the sort key for writes: tables that triggers fill come late, foreign key updates last.
+
+    A trigger fails if its row exists already. A table sorts after the tables whose triggers fill it, because
+    its `filler_count` includes theirs.
+    """
     return _updates_foreign_key(rows), rows.filler_count
 
 
 def _rewriting_order(staged: Sequence[StagedRows]) -> list[StagedRows]:
-    """Children first, because their triggers may change the parents; the tables that triggers fill, last."""
+    """Return the order in which to rewrite values that triggers have changed.
+
+    Children come first, because their triggers may change the parents. Tables that triggers fill come last.
+    """
     children_first = reversed(staged)
     return sorted(children_first, key=lambda rows: rows.filler_count)
 
 
 def _updates_foreign_key(rows: StagedRows) -> bool:
-    """Such an update waits until all parents are back."""
+    """Return whether these rows update a foreign key column, and so must wait until all parents are back."""
     if rows.group is None:
         return False
     return any(rows.written.keys() & key.columns for key in rows.table.references)
 
 
 def _zone_for_writing(rows: StagedRows) -> str:
-    """Triggers, defaults and generated columns expect the usual time zone. But a TIMESTAMP in a key needs
-    UTC, because a local time is ambiguous when the clocks go back.
+    """Return SQL for the time zone in which to write these rows: the session's original one, or UTC.
+
+    Triggers, defaults and generated columns expect the usual time zone. But a TIMESTAMP in a key needs UTC,
+    because a local time is ambiguous when the clocks go back.
     """
     keys = [*rows.table.unique_keys, *(key.columns for key in rows.table.references)]
     timestamps = {name for name in rows.columns if rows.type_of(name) == "timestamp"}
@@ -174,6 +191,7 @@ def _set_modes(steps: StepChain, rows: StagedRows, *, zone: str, checks_keys: bo
 
 
 def _take_back_keys(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    """Yield steps that give rows created by triggers their old key, finding them by another unique key."""
     assignments = ", ".join(f"live.{name} = staged.{name}" for name in map(identifier, rows.change.key))
     for key in rows.other_keys:
         statement = f"UPDATE {rows.joined(key=key)}\n  SET {assignments}\n  WHERE {steps.is_reached}"
@@ -181,7 +199,10 @@ def _take_back_keys(steps: StepChain, rows: StagedRows) -> Iterator[str]:
 
 
 def _insert(steps: StepChain, rows: StagedRows) -> str:
-    """Rows that triggers have created are left out here, and get their values when all are written again."""
+    """Return the step that inserts the staged rows into the live table.
+
+    Rows that triggers have already created are skipped; a later UPDATE gives them their values.
+    """
     columns = ", ".join(map(identifier, rows.columns))
     values = ", ".join(f"staged.{identifier(name)}" for name in rows.columns)
     source, condition = f"{rows.name} AS staged", rows.is_row
@@ -197,6 +218,7 @@ def _insert(steps: StepChain, rows: StagedRows) -> str:
 
 
 def _updated_columns(rows: StagedRows) -> dict[str, str]:
+    """Map the live columns that an UPDATE sets to their staged columns; for inserts, all but the key."""
     if rows.group is not None:
         return rows.written
     return {name: name for name in rows.columns if name not in rows.change.key}
@@ -213,7 +235,10 @@ def _update(steps: StepChain, rows: StagedRows, condition: str = "") -> str:
 
 
 def _advance_sequence(steps: StepChain, rows: StagedRows, feed: NumberFeed) -> Iterator[str]:
-    """SETVAL never lowers a sequence, and takes only a literal. AUTO_INCREMENT advances by itself."""
+    """Yield steps that advance a sequence past the restored numbers, so that none is given out twice.
+
+    SETVAL never lowers a sequence, and takes only a literal. AUTO_INCREMENT advances by itself.
+    """
     staged_columns = {live.lower(): staged for live, staged in rows.written.items()}
     if feed.form is NumberForm.COMPUTED or feed.holder.column not in staged_columns:
         return

@@ -70,17 +70,17 @@ class StagedRows:
         return bool(self.filler_count) and not self.table.fills and not self.change.updates
 
     def type_of(self, column: str) -> str:
-        """The type of a live column, without its length."""
+        """Return the type of a live column, without its length."""
         return base_type(self.table.stored[column].type)
 
     def joined(self, join: str = "STRAIGHT_JOIN", key: Sequence[str] = ()) -> str:
-        """The tables `staged` and `live`, in the order that locks no other live rows."""
+        """Return the tables `staged` and `live`, in the order that locks no other live rows."""
         names = map(identifier, key or self.change.key)
         condition = " AND ".join(f"live.{name} = staged.{name}" for name in names)
         return f"{self.name} AS staged {join} {identifier(self.table.name)} AS live ON {condition}"
 
     def create(self) -> str:
-        """The statement that creates the temporary table.
+        """Return the statement that creates the temporary table.
 
         The outer join makes all columns nullable. The primary key is for servers that demand one. In
         strict mode, MariaDB refuses a table whose longest possible row does not fit into a page.
@@ -105,7 +105,7 @@ class StagedRows:
         )
 
     def fill(self) -> Iterator[bytes]:
-        """The statements that fill the temporary table, with one row on each line."""
+        """Yield the statements that fill the temporary table, with one row on each line."""
         sources = self._sources()
         head = f"INSERT INTO {self.name} ({', '.join(map(identifier, sources))}) VALUES\n"
         end = f"/* keep this line */ ({', '.join(['NULL'] * len(sources))});\n"
@@ -122,6 +122,7 @@ class StagedRows:
         return sources | {staged: live for live, staged in self.written.items()}
 
     def _lines(self) -> Iterator[bytes]:
+        """Yield each row as a line of VALUES, and note whether any ENUM is '', which strict mode rejects."""
         columns = self._sources().values()
         writers = [self._writer(name) for name in columns]
         enums = [position for position, name in enumerate(columns) if self.type_of(name) == "enum"]
@@ -132,6 +133,9 @@ class StagedRows:
             yield b"(%b),%b\n" % (b", ".join(literals), remark)
 
     def _rows(self) -> Iterator[tuple[Sequence[bytes], bytes]]:
+        """Yield each row's values and trailing comment. An update has its current, then its restored
+        values.
+        """
         if self.group is None:
             for insert in self.change.inserts():
                 yield insert.values, _TWIN if insert.has_twin else b""

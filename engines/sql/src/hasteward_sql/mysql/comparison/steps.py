@@ -33,12 +33,12 @@ _INTERRUPTED = "'the file is damaged, or the connection or the transaction was l
 
 
 def comment(text: str) -> str:
-    """A line that no client or server executes, whatever the text is."""
+    """Return a line that no client or server executes, whatever the text is."""
     return f"-- {printable(text)}".rstrip() + "\n"
 
 
 def saved(variable: str) -> str:
-    """The user variable that has the value of a session variable from before the script."""
+    """Return the user variable that has the value of a session variable from before the script."""
     return f"@hasteward_saved_{variable}"
 
 
@@ -58,29 +58,34 @@ class StepChain:
         return f"{statement};\n{self._advance(failure)}"
 
     def set(self, assignments: str) -> str:
-        """A step that sets variables."""
+        """Return a step that sets variables."""
         return self.run(f"SET {assignments}", "a variable could not be set")
 
     def stop_if(self, condition: str, reason: str, *, source: str = "DUAL", lock: str = "") -> str:
-        """A step that stops the script if a row of `source` meets the condition."""
+        """Return a step that stops the script if a row of `source` meets the condition."""
         query = (
             f"SELECT COUNT(*) INTO @hasteward_count FROM {source}\n"
             f"  WHERE {self.is_reached} AND {condition} {lock}"
         )
-        verdict = f"\n  WHEN @hasteward_count THEN {text_sql(reason)}"
-        return f"{query.rstrip()};\n{self._advance('a check has failed', verdict)}"
+        stop_case = f"\n  WHEN @hasteward_count THEN {text_sql(reason)}"
+        return f"{query.rstrip()};\n{self._advance('a check has failed', stop_case)}"
 
-    def _advance(self, failure: str, verdict: str = "") -> str:
+    def _advance(self, failure: str, extra_case: str = "") -> str:
+        """Return SQL that moves the script to its next step, or stores `failure` if the last statement
+        failed.
+
+        `extra_case` is a further WHEN clause that stops the script.
+        """
         was_reached = self.is_reached
         self._number += 1
         return (
             f"SET @hasteward_state = CASE WHEN NOT ({was_reached}) THEN @hasteward_state\n"
-            f"  WHEN @@error_count THEN {text_sql(f'{failure}; see the first error')}{verdict}"
+            f"  WHEN @@error_count THEN {text_sql(f'{failure}; see the first error')}{extra_case}"
             f" ELSE 'step {self._number}' END;\n"
         )
 
     def open_session(self, database: str) -> str:
-        """The first steps: the session's variables, and the check of the database."""
+        """Return the first steps: the session's variables, and the check of the database."""
         savings = ",\n  ".join(f"{saved(name)} = @@{name}" for name in [*_SESSION, "autocommit"])
         settings = ",\n  ".join(f"{name} = {value}" for name, value in _SESSION.items())
         return "".join(
@@ -103,7 +108,10 @@ class StepChain:
         )
 
     def begin(self, *, locks_absent_keys: bool) -> str:
-        """Without autocommit, no statement commits by itself after a deadlock."""
+        """Return the steps that open the transaction; at REPEATABLE READ if absent keys must be locked.
+
+        Autocommit is switched off, so that no statement commits by itself after a deadlock.
+        """
         isolation = ""
         if locks_absent_keys:
             isolation = self.set("TRANSACTION ISOLATION LEVEL REPEATABLE READ")
@@ -133,7 +141,11 @@ class StepChain:
         )
 
     def _raise(self) -> str:
-        """Outside of a routine, SIGNAL cannot have a condition. The error for a wrong value quotes it."""
+        """Return a statement that fails with the stored reason unless all steps have succeeded.
+
+        Outside of a routine, SIGNAL cannot have a condition. So it assigns an invalid value, which the error
+        quotes.
+        """
         reason = f"IF(@hasteward_state NOT LIKE 'step %', @hasteward_state, {_INTERRUPTED})"
         unchanged = "IF(@@sql_warnings, 'ON', 'OFF')"
         return f"SET sql_warnings = IF({self.is_reached}, {unchanged}, CONCAT('STOPPED: ', {reason}));"

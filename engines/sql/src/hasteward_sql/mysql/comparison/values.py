@@ -75,12 +75,12 @@ def _unescaped(value: bytes) -> bytes:
 
 
 def number_literal(value: bytes) -> bytes:
-    """A value of a numeric column. Anything but a number is quoted."""
+    """Return a value of a numeric column. Anything but a number is quoted."""
     return value if value.isdigit() or _NUMBER.fullmatch(value) else string_literal(value)
 
 
 def string_literal(value: bytes) -> bytes:
-    """A value as text on one line."""
+    """Return a value as text on one line."""
     if not _NEEDS_CARE.search(value):
         return b"'%b'" % value
     if value == NULL:
@@ -90,7 +90,7 @@ def string_literal(value: bytes) -> bytes:
 
 
 def binary_literal(value: bytes) -> bytes:
-    """A value of a binary column, which is written as text if it is text."""
+    """Return a value of a binary column, which is written as text if it is text."""
     if value == NULL:
         return b"NULL"
     content = _unescaped(value)
@@ -99,17 +99,20 @@ def binary_literal(value: bytes) -> bytes:
 
 
 def text_sql(text: str) -> str:
-    """A name or a message as a string literal."""
+    """Return a name or a message as a string literal."""
     return string_literal(_escaped(text.encode())).decode()
 
 
 def printable(text: str) -> str:
-    """The text on one line, for a comment."""
+    """Return the text on one line, for a comment."""
     return _UNPRINTABLE.sub("?", text)
 
 
 def _readable(content: bytes) -> bytes | None:
-    """Quotes are doubled, so that the string ends in the same place even under NO_BACKSLASH_ESCAPES."""
+    """Return `content` as a quoted SQL string, or None if it has unprintable characters.
+
+    Quotes are doubled, so that the string ends in the same place even under NO_BACKSLASH_ESCAPES.
+    """
     text = _escaped(content).replace(rb"\q", b"''").replace(rb"\s", rb"\\")
     if _UNPRINTABLE.search(text.decode(errors="surrogateescape")):
         return None

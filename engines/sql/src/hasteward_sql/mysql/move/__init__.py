@@ -10,6 +10,7 @@ import secrets
 import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import chain
 
 from hasteward import EngineContext, Refused, RestoreOptions, RestoreSource, some_of
 from hasteward_sql.mysql.accounts import read_grants, split
@@ -44,27 +45,36 @@ _LATE_TIMESTAMPS_SINCE = (11, 5)
 
 @dataclass(frozen=True, slots=True)
 class ProductMove:
-    """The snapshot to restore, and what changes in it; nothing, if it is of the server's own product."""
+    """The snapshot to restore, and what its conversion between MySQL and MariaDB changes, if anything."""
 
     source: RestoreSource
     changes: Sequence[str] = ()
     accounts: Mapping[str, MovedAccount] = field(default_factory=dict)
 
     def notes(self, new_accounts: Collection[str]) -> list[str]:
-        """For the plan and the result of a restore that creates these accounts."""
-        moved = [account for name, account in self.accounts.items() if name in new_accounts]
-        return [*self.changes, *(note for account in moved for note in account.notes)]
+        """Return the notes for plan and result: the conversions, and what the `new_accounts` lose."""
+        notes = list(self.changes)
+        for name, account in self.accounts.items():
+            if name in new_accounts:
+                notes += account.notes
+        return notes
 
 
 def prepare_move(
     context: EngineContext, server: Server, source: RestoreSource, options: RestoreOptions
 ) -> ProductMove:
-    """Changes nothing. Raises Refused without an explicit --force, or if something cannot move."""
+    """Wrap a MySQL snapshot so that it can be restored into MariaDB, or the reverse. Change nothing yet.
+
+    A snapshot of the server's own product is returned as it is. Otherwise raise Refused without an explicit
+    --force, or if something cannot be converted.
+    """
     manifest, catalog = source.manifest, catalog_of(source.manifest)
     if flavour_of(manifest) is server.flavour:
         return ProductMove(source)
     entries = entries_of(manifest, options)
-    _refuse(server, {name: _only_in_mariadb(name, entry, options.table) for name, entry in entries.items()})
+    _refuse_obstacles(
+        server, {name: _only_in_mariadb(name, entry, options.table) for name, entry in entries.items()}
+    )
     check_server(server, manifest, options)
     version = release(manifest.server_version)
     of_mysql_8 = server.flavour is Flavour.MARIADB and version >= (8,)
@@ -89,15 +99,19 @@ def prepare_move(
 
 
 def _only_in_mariadb(schema: str, entry: SchemaEntry, table: str) -> list[str]:
+    """Describe the schema's sequences and system-versioned tables, which MySQL lacks.
+
+    `table` is the only table to restore, or "" for all.
+    """
     obstacles = [f"sequence {schema}.{name} (use AUTO_INCREMENT)" for name in entry.get("sequences", ())]
     versioned = [name for name in entry.get("versioned", ()) if table in {"", name}]
     obstacles += [f"system-versioned table {schema}.{name} (DROP SYSTEM VERSIONING)" for name in versioned]
     return obstacles
 
 
-def _refuse(server: Server, obstacles: Mapping[str, Sequence[str]]) -> None:
-    """Raise if any schema has obstacles."""
-    named = [obstacle for schema in obstacles for obstacle in obstacles[schema]]
+def _refuse_obstacles(server: Server, obstacles: Mapping[str, Sequence[str]]) -> None:
+    """Raise Refused if any schema has objects that cannot be converted, and suggest moving the others."""
+    named = list(chain.from_iterable(obstacles.values()))
     if not named:
         return
     others = [f"--database {shlex.quote(schema)}" for schema in obstacles if not obstacles[schema]]
@@ -112,12 +126,20 @@ def _refuse(server: Server, obstacles: Mapping[str, Sequence[str]]) -> None:
 
 
 def _read_collations(context: EngineContext, server: Server) -> set[str]:
-    """MariaDB has the full name of a collation in a third column."""
+    """Return the names of the server's collations, with ``utf8_`` spelled as ``utf8mb3_``."""
     rows = server.table(context, "SELECT * FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY")
-    return {name.replace("utf8_", "utf8mb3_") for row in rows for name in (row[0], *row[2:3])}
+    names = []
+    for row in rows:
+        names.append(row[0])
+        names += row[2:3]  # only MariaDB has this column, with the full name
+    return {name.replace("utf8_", "utf8mb3_") for name in names}
 
 
 def _converted_entry(conversion: Conversion, schema: str, stored: SchemaEntry) -> SchemaEntry:
+    """Return a schema's manifest entry for the other product, and note what the schema loses.
+
+    The tables' offsets (``spans``) are cleared, because conversion shifts them.
+    """
     entry = stored.copy()
     entry["collation"] = nearest(conversion, entry["collation"], schema)
     entry["spans"] = []
@@ -132,6 +154,10 @@ def _converted_entry(conversion: Conversion, schema: str, stored: SchemaEntry) -
 def _chosen_accounts(
     context: EngineContext, server: Server, source: RestoreSource, conversion: Conversion, *, only_adds: bool
 ) -> dict[str, MovedAccount]:
+    """Return the converted accounts that the restore may create, and note those left out.
+
+    An account that would be created locked is left out if it could take over the logins of an existing one.
+    """
     accounts = _read_accounts(context, server, source)
     if only_adds:  # such a restore creates no account
         return accounts
@@ -147,6 +173,7 @@ def _chosen_accounts(
 
 
 def _read_accounts(context: EngineContext, server: Server, source: RestoreSource) -> dict[str, MovedAccount]:
+    """Read the snapshot's users and convert them for this server. Roles and mysql@localhost are skipped."""
     names = catalog_of(source.manifest)["accounts"]
     users = [name for name in names if split(name)[1] is not None and name != _INSTALLED]
     if not users:
@@ -170,7 +197,7 @@ def _read_accounts(context: EngineContext, server: Server, source: RestoreSource
 
 @dataclass(slots=True)
 class _Rehearsal:
-    """Converts what is restored without loading it. The `schemas` get the spans of the converted dump."""
+    """A dry run of the conversion, which finds obstacles and records the new table offsets in `schemas`."""
 
     context: EngineContext
     server: Server
@@ -182,7 +209,10 @@ class _Rehearsal:
     obstacles: dict[str, list[str]] = field(default_factory=dict)
 
     def run(self, source: RestoreSource) -> None:
-        keys = [f"{kind}:{name}" for name in self.schemas for kind in ("tables", "programs", "views")]
+        """Convert all selected schemas without loading them. Raise Refused if the server cannot take them."""
+        keys = []
+        for name in self.schemas:
+            keys += [f"tables:{name}", f"programs:{name}", f"views:{name}"]
         for section, chunks in source.read(keys):
             if section.kind == "tables":
                 self._tables(section.name, chunks)
@@ -190,10 +220,11 @@ class _Rehearsal:
                 self._programs(section.name, b"".join(map(bytes, chunks)))
         for essential, reason in not_understood(self.context, self.server, self.essentials).items():
             self.obstacles[essential.schema].append(f"{essential} ({reason})")
-        _refuse(self.server, self.obstacles)
+        _refuse_obstacles(self.server, self.obstacles)
         self._check_trust()
 
     def _tables(self, schema: str, chunks: Chunks) -> None:
+        """Convert a schema's tables, collecting their definitions, new offsets, and TIMESTAMPs after 2038."""
         if self.options.table:
             chunks = only_table(chunks, self.options.table)
         spans, late = SpanRecorder(), LateTimestamps()
@@ -210,12 +241,19 @@ class _Rehearsal:
         ]
 
     def _programs(self, schema: str, text: bytes) -> None:
+        """Convert a schema's stored programs, and collect them for the server's syntax check.
+
+        The restore of a single table needs only its triggers, and none if it gets a new name.
+        """
         if table := self.options.table:
             text = b"" if self.options.rename else only_triggers(text, triggers_of(self.server, text, table))
         self.essentials += essential_programs(schema, converted_programs(self.conversion, schema, text))
 
     def _check_trust(self) -> None:
-        """MySQL has a binary log by default, and MariaDB has none."""
+        """Raise Refused if the server's binary log would make it reject some of the stored functions.
+
+        MySQL has a binary log by default, and MariaDB has none.
+        """
         functions = [str(essential) for essential in self.essentials if essential.needs_trust]
         distrusting = {"log_bin": "ON", "log_bin_trust_function_creators": "OFF"}
         if functions and variables(self.context, self.server, *distrusting) == distrusting:

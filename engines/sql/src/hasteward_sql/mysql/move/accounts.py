@@ -1,4 +1,4 @@
-"""Words an account for the other product. Pure.
+"""Converts an account for the other product. Pure.
 
 Only a password of mysql_native_password means the same in both. Any other account is created locked, with a
 password that nobody knows: its views and triggers need their definer.
@@ -40,17 +40,22 @@ class MovedAccount:
 def moved_account(
     name: str, create: bytes, grants: Sequence[str], *, into: Flavour, has_native: bool, random_hex: str
 ) -> MovedAccount:
-    """`has_native`: the server has mysql_native_password. `random_hex` is a secret of 40 digits."""
-    user, stored, notes = account(*split(name)), Masked(create), []
+    """Convert an account's CREATE USER and grants for the product `into`.
+
+    Only a hash of mysql_native_password carries over, and only if the server `has_native`. Otherwise the
+    account is locked, with a password made from `random_hex`, a secret of 40 digits.
+    """
+    user = account(*split(name))
+    stored = Masked(create)
+    notes = []
     password = _NATIVE.search(create) if has_native else None
     if into is Flavour.MARIADB:
-        login = f"BY PASSWORD '{password[1].decode() if password else '*' + random_hex.upper()}'"
+        password_hash = password[1].decode() if password else "*" + random_hex.upper()
+        login = f"BY PASSWORD '{password_hash}'"
+    elif password:
+        login = f"WITH mysql_native_password AS '{password[1].decode()}'"
     else:
-        login = (
-            f"WITH mysql_native_password AS '{password[1].decode()}'"
-            if password
-            else f"BY 'Aa1-{random_hex}'"
-        )
+        login = f"BY 'Aa1-{random_hex}'"
     if not password:
         notes.append(
             f"account {name} is locked, because its password does not carry over:"
@@ -69,7 +74,7 @@ def moved_account(
 
 
 def would_shadow(name: str, existing: Collection[tuple[str, str | None]]) -> bool:
-    """Whether a server may choose this new account for logins that an existing account gets today.
+    """Return whether a server may choose this new account for logins that an existing account gets today.
 
     A locked root@127.0.0.1 would shut out root@localhost. The host % is always chosen last.
     """
@@ -80,7 +85,10 @@ def would_shadow(name: str, existing: Collection[tuple[str, str | None]]) -> boo
 
 
 def _lost_grants(grants: Sequence[str]) -> list[str]:
-    """Without its partial revoke, which MariaDB lacks, a global grant would give more than it did."""
+    """Return the grants that do not carry over: roles, partial revokes, and global grants beside a revoke.
+
+    MariaDB has no partial revokes, and without its revoke a global grant would allow more than it did.
+    """
     restricted = any(grant.startswith("REVOKE ") for grant in grants)
     return [
         grant

@@ -22,7 +22,7 @@ _CODES = {language: code for code, language in _LANGUAGES.items()}
 
 
 def _candidates(name: str) -> Iterator[str]:
-    """The nearest first. None ignores case if `name` does not."""
+    """Yield substitutes for a collation, the most similar first. A case-sensitive one stays so."""
     charset = name.partition("_")[0]
     if parts := _OF_MYSQL.fullmatch(name):
         if parts[1] in _LANGUAGES:
@@ -41,11 +41,15 @@ def _candidates(name: str) -> Iterator[str]:
 
 
 def _pads(name: str) -> bool:
+    """Return whether the collation ignores trailing spaces (PAD SPACE)."""
     return "_nopad_" not in name and "_0900_" not in name
 
 
 def nearest(conversion: Conversion, name: str, subject: str) -> str:
-    """The collation to use for `name`; `name` itself if the server has it, or nothing like it."""
+    """Return the server's closest collation to `name`, and note a substitution for the object `subject`.
+
+    Return `name` itself if the server has it, or has nothing like it.
+    """
     spelled = name.lower().replace("utf8_", "utf8mb3_")
     if spelled in conversion.collations:
         return name
@@ -60,7 +64,10 @@ def nearest(conversion: Conversion, name: str, subject: str) -> str:
 
 
 def spelled_out(conversion: Conversion, code: str) -> str:
-    """A part of a definition with the collation that the source has implied for each character set."""
+    """Add the source's default COLLATE to each Unicode character set that `code` names without one.
+
+    The defaults differ between the products and their versions.
+    """
 
     def with_collation(charset: re.Match[str]) -> str:
         default = conversion.utf8mb4_default if charset[1] == "utf8mb4" else f"{charset[1]}_general_ci"
@@ -70,5 +77,5 @@ def spelled_out(conversion: Conversion, code: str) -> str:
 
 
 def convert_collations(conversion: Conversion, sql: Masked, subject: str) -> None:
-    """Replace each collation that `sql` names."""
+    """Replace, in place, each collation in `sql` that the server lacks by the closest that it has."""
     sql.code = _USED.sub(lambda used: used[1] + nearest(conversion, used[2], subject), sql.code)

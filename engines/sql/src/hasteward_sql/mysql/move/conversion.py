@@ -23,6 +23,7 @@ class Masked:
         self.code = "".join(map(self._hide, tokens(sql, dialect)))
 
     def _hide(self, token: bytes) -> str:
+        """Return a numbered placeholder for a string, quoted name or comment; any other token as it is."""
         if token.startswith((b"--", b"#", b"/*")):
             quote = "#"
         elif token.startswith((b"'", b"`", b'"')):
@@ -38,7 +39,7 @@ class Masked:
         return count > 0
 
     def revealed(self, code: str) -> bytes:
-        """The SQL that a part of `code` stands for."""
+        """Return a piece of masked `code` with the original strings, names and comments put back."""
         return _HIDDEN.sub(lambda hidden: self._hidden[int(hidden[2])], encoded(code))
 
     @property

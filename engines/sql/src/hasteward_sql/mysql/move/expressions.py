@@ -1,4 +1,4 @@
-"""Words MySQL's expressions so that MariaDB computes the same values. Pure."""
+"""Rewrites MySQL's expressions so that MariaDB computes the same values. Pure."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def remove_introducers(sql: Masked) -> None:
 
 
 def use_regexp_operator(sql: Masked) -> None:
-    """MySQL prints `a REGEXP b` as regexp_like(a,b), a function that MariaDB lacks."""
+    """Rewrite ``regexp_like(a,b)``, which MySQL prints and MariaDB lacks, as ``a REGEXP b``."""
     # from the end, so that the positions of the other calls stay valid
     for call in reversed(list(_REGEXP_LIKE.finditer(sql.code))):
         arguments, rest = _split_call(sql.code[call.end() :])

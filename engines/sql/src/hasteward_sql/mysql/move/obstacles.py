@@ -64,7 +64,10 @@ class Essential:
 
 
 def essential_table(schema: str, name: str, create: bytes) -> Essential:
-    """A table without what can be skipped."""
+    """Return the part of a CREATE TABLE that the server must accept, and the functions that it calls.
+
+    Constraints are left out, because a restore can skip them.
+    """
     columns = [clause for clause in clauses(create)[1] if not CONSTRAINT.match(clause)]
     expressions = _EXPRESSION.findall(Masked(b"\n".join(columns)).code)
     sql = with_clauses(create, columns).decode(errors="replace")
@@ -72,7 +75,7 @@ def essential_table(schema: str, name: str, create: bytes) -> Essential:
 
 
 def essential_programs(schema: str, programs: bytes) -> list[Essential]:
-    """The triggers, routines and events of a schema."""
+    """Return the triggers, routines and events in a schema's dump, each with its sql_mode."""
     essentials, sql_mode = [], ""
     for unit in scan([programs]):
         if setting := SQL_MODE.match(unit.data):
@@ -88,7 +91,7 @@ def essential_programs(schema: str, programs: bytes) -> list[Essential]:
 def not_understood(
     context: EngineContext, server: Server, essentials: Sequence[Essential]
 ) -> dict[Essential, str]:
-    """The statements that the server cannot parse, with its reasons.
+    """Return the definitions that the server cannot parse or whose functions it lacks, with the reasons.
 
     They are only prepared, and in a schema in which nobody can create anything.
     """
@@ -109,7 +112,10 @@ def not_understood(
 def _prepare_each(
     context: EngineContext, server: Server, essentials: Sequence[Essential]
 ) -> list[tuple[Essential, str, str]]:
-    """Each statement that fails, with the number and the text of its error."""
+    """PREPARE each definition without running it, and return the failures with error number and text.
+
+    Each definition is one line of the script, so the line number of an error identifies it.
+    """
     lines = []
     for essential in essentials:
         # in information_schema, the parser gives up at the first table that a program names
@@ -123,7 +129,9 @@ def _prepare_each(
 
 @dataclass(slots=True)
 class LateTimestamps:
-    """Is shown the units of a dump. MySQL would store a TIMESTAMP after January 2038 as zero."""
+    """Finds the TIMESTAMP columns of a dump with values after January 2038, which MySQL would store as
+    zero.
+    """
 
     #: as TABLE.COLUMN
     columns: set[str] = field(default_factory=set)
@@ -132,7 +140,7 @@ class LateTimestamps:
     _rows: bytearray = field(default_factory=bytearray)
 
     def take(self, unit: Unit) -> None:
-        """Follow the next unit."""
+        """Read the dump's next unit: learn which columns are TIMESTAMPs, or search rows for late values."""
         if created(unit):
             columns = filter(None, map(_COLUMN.match, clauses(unit.data)[1]))
             self._types = {unquoted(column[1]): column[2] for column in columns}
@@ -149,6 +157,7 @@ class LateTimestamps:
                 self._rows.clear()
 
     def _search(self, rows: bytes) -> None:
+        """Record the TIMESTAMP columns in which these rows have a value after January 2038."""
         if not _LATE_YEAR.search(rows):
             return
         for values in values_in(rows):

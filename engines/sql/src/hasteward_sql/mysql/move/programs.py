@@ -1,4 +1,4 @@
-"""Words the stored programs and views of a dump for the other product. Pure."""
+"""Converts the stored programs and views of a dump for the other product. Pure."""
 
 from __future__ import annotations
 
@@ -29,11 +29,12 @@ _COLUMN, _PATH = r"([\w$`.]+)\s*", r"""\s*(['"]\d+['"])"""
 
 
 def converted_programs(conversion: Conversion, schema: str, text: bytes) -> bytes:
-    """The programs or views of a schema."""
+    """Return the dump of a schema's stored programs or views, converted for the other product."""
     return b"".join(_converted(conversion, schema, unit) for unit in scan([unwrapped(text)]))
 
 
 def _converted(conversion: Conversion, schema: str, unit: Unit) -> bytes:
+    """Convert one statement for the other product: its sql_mode, its collations, and MySQL-only syntax."""
     if unit.kind is not Kind.STATEMENT:
         return unit.data
     if setting := SQL_MODE.match(unit.data):
@@ -53,6 +54,7 @@ def _converted(conversion: Conversion, schema: str, unit: Unit) -> bytes:
 
 
 def _known_modes(conversion: Conversion, schema: str, modes: list[str]) -> list[str]:
+    """Return the sql_mode values that the destination knows, and note each one that is dropped."""
     lacking = _MODES[conversion.into]
     for mode in modes:
         if mode in lacking:

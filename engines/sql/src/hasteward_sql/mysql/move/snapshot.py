@@ -25,11 +25,12 @@ class ConvertedSnapshot:
     accounts: Mapping[str, MovedAccount]
 
     def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
-        """The converted sections."""
+        """Yield these sections converted, and without their digests, which apply only to the stored bytes."""
         for section, chunks in self.stored.read(keys):
             yield replace(section, algorithm="", digest=""), ChangedBytes(self._converted(section, chunks))
 
     def _converted(self, section: Section, chunks: Chunks) -> Chunks:
+        """Convert a section for the other product. Tables are streamed; other sections are read whole."""
         if section.kind == "tables":
             return edited(chunks, TableConverter(self.conversion, section.name).converted)
         text = b"".join(map(bytes, chunks))

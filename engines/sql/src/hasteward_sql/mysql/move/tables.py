@@ -1,4 +1,4 @@
-"""Words the tables of a dump for the other product. The rows pass unchanged. Pure."""
+"""Converts the tables of a dump for the other product. The rows pass unchanged. Pure."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ _WITHOUT_LITERAL_DEFAULT = ("text", "blob", "geometry", "point", "linestring", "
 
 @dataclass(slots=True)
 class TableConverter:
-    """Is shown the units of the tables of one schema.
+    """Converts the dump of one schema's tables for the other product, unit by unit.
 
     MariaDB dumps values for generated columns, and MySQL rejects such rows. So these values go into spare
     columns, which are dropped after the rows.
@@ -77,10 +77,14 @@ class TableConverter:
     _constraint_names: set[str] = field(default_factory=set)
 
     def converted(self, unit: Unit) -> bytes:
-        """What stands in place of this unit."""
+        """Return the SQL that replaces this unit of the dump.
+
+        A CREATE TABLE is converted. MySQL rejects values for generated columns, so an INSERT sends them to
+        spare columns, which are dropped after the table's rows.
+        """
         if title := created(unit):
             self._table, self._columns = title[1], []
-            return self._definition(unit.data)
+            return self._convert_definition(unit.data)
         if not self._spares:
             return unit.data
         table = identifier(self._table)
@@ -97,18 +101,22 @@ class TableConverter:
     def _subject(self) -> str:
         return f"{self.schema}.{self._table}"
 
-    def _definition(self, create: bytes) -> bytes:
+    def _convert_definition(self, create: bytes) -> bytes:
+        """Convert a CREATE TABLE: its clauses and options, plus a spare column for each generated one."""
         head, own, rest = clauses(create)
-        parts = [part for clause in own for part in self._clause(clause) if part]
+        parts = []
+        for clause in own:
+            parts += [part for part in self._convert_clause(clause) if part]
         parts += [encoded(f"{identifier(spare)} longblob") for spare in self._spares.values()]
-        options = self._by_rules(rest, _OPTION_RULES, self._subject)
+        options = self._apply_rules(rest, _OPTION_RULES, self._subject)
         for option in re.findall(_ENGINE_OPTION, options.code.partition("PARTITION")[0]):
             options.code = options.code.replace(option, "")
             shown = options.revealed(option).decode(errors="replace")
             self.conversion.note(f"tables lose the option{shown}", self._subject)
         return head + b",".join(b"\n  " + part for part in parts) + options.sql
 
-    def _by_rules(self, text: bytes, rules: dict[Flavour, list[_Rule]], subject: str) -> Masked:
+    def _apply_rules(self, text: bytes, rules: dict[Flavour, list[_Rule]], subject: str) -> Masked:
+        """Convert the collations in `text` and apply the destination's `rules`, noting each change."""
         sql = Masked(text)
         sql.code = spelled_out(self.conversion, sql.code)
         convert_collations(self.conversion, sql, self.schema)
@@ -117,26 +125,32 @@ class TableConverter:
                 self.conversion.note(change, subject)
         return sql
 
-    def _clause(self, clause: bytes) -> list[bytes]:
+    def _convert_clause(self, clause: bytes) -> list[bytes]:
+        """Convert one column, key or constraint of a CREATE TABLE into the clauses that replace it."""
         name = next((unquoted(token) for token in tokens(clause) if token.startswith(b"`")), "")
-        sql = self._by_rules(clause, _CLAUSE_RULES, f"{self._subject}.{name}")
+        sql = self._apply_rules(clause, _CLAUSE_RULES, f"{self._subject}.{name}")
         if self.conversion.into is Flavour.MARIADB:
             remove_introducers(sql)
             use_regexp_operator(sql)
             return [sql.sql]
         if clause.startswith(b"`"):
-            return self._column(name, sql)
+            return self._convert_column(name, sql)
         if clause.startswith(b"CONSTRAINT "):
-            return [self._named(name, sql.revealed(sql.code.split(" ", 2)[2]))]
+            return [self._uniquely_named(name, sql.revealed(sql.code.split(" ", 2)[2]))]
         return [sql.sql]
 
-    def _column(self, name: str, sql: Masked) -> list[bytes]:
-        """A column for MySQL, and its check as a clause of its own, which can be skipped."""
+    def _convert_column(self, name: str, sql: Masked) -> list[bytes]:
+        """Convert a column for MySQL. Its CHECK becomes a separate constraint, which a restore can skip.
+
+        A generated column is assigned a spare column for its dumped values.
+        """
         self._columns.append(name)
         checks = []
         if check := _COLUMN_CHECK.search(sql.code):
             sql.code = sql.code.replace(check[0], "")
-            checks.append(self._named(f"{self._table}_{name}"[:NAME_CHARACTERS], sql.revealed(check[1])))
+            checks.append(
+                self._uniquely_named(f"{self._table}_{name}"[:NAME_CHARACTERS], sql.revealed(check[1]))
+            )
         if " GENERATED ALWAYS AS (" in sql.code:
             self._spares[name] = f"hasteward_spare_{len(self._spares)}"
             self.conversion.note("MySQL computes generated columns anew", f"{self._subject}.{name}")
@@ -146,8 +160,11 @@ class TableConverter:
                 sql.code = f"{before}({value}){after}"
         return [sql.sql, *checks]
 
-    def _named(self, name: str, constraint: bytes) -> bytes:
-        """In MySQL no two tables of a schema can have constraints of one name, such as CONSTRAINT_1."""
+    def _uniquely_named(self, name: str, constraint: bytes) -> bytes:
+        """Return a CONSTRAINT clause whose name is unique in the schema, adding a number if it is taken.
+
+        In MySQL no two tables of a schema can have constraints of one name, such as CONSTRAINT_1.
+        """
         free, number = name, 1
         while free.lower() in self._constraint_names:
             number += 1
@@ -160,7 +177,7 @@ class TableConverter:
 
 
 def _needs_brackets(column_type: str, default: str) -> bool:
-    """Whether MySQL takes this default only as an expression."""
+    """Return whether MySQL takes this default only as an expression."""
     if default == "NULL":
         return False
     if default.startswith("current_timestamp("):

@@ -16,7 +16,7 @@ _UNREADABLE = ("ERROR 1142", "ERROR 1143", "ERROR 1049", "ERROR 1146")
 
 
 def check_kind(server: Server, table: ReplacedTable) -> None:
-    """Refuse what is no ordinary table."""
+    """Raise InvalidInput unless this is an ordinary table whose rows can be replaced in place."""
     if table.name in table.schema.sequences:
         reason = "it is a sequence"
     elif table.engine not in _ENGINES:
@@ -55,6 +55,7 @@ def check_fit(context: EngineContext, server: Server, table: ReplacedTable, sour
 
 
 def _check_columns(context: EngineContext, server: Server, table: ReplacedTable, source: Table) -> None:
+    """Raise Refused unless `source`, which holds the incoming rows, has the live table's columns."""
     stored = read_columns(context, server, source)
     if not stored:
         raise Refused(
@@ -78,6 +79,7 @@ def _check_columns(context: EngineContext, server: Server, table: ReplacedTable,
 
 
 def _count_orphans(context: EngineContext, server: Server, link: Link, query: str) -> int:
+    """Run the query that counts rows without a parent. Raise Refused if a table is missing or unreadable."""
     try:
         return read_count(context, server, query)
     except RunFailed as error:

@@ -95,7 +95,10 @@ def settle(context: EngineContext, server: Server, old: str) -> bool:
 
 
 def _abandon(context: EngineContext, server: Server, old: str, patience: LockPatience) -> ReplacementStage:
-    """A transaction that is still open has locked this row, so the stage that is returned is final."""
+    """Mark a replacement that is still pending as abandoned, and return its final stage.
+
+    A transaction that is still open has locked the marker row, so the UPDATE waits for its outcome.
+    """
     patience.run(
         f"SET innodb_lock_wait_timeout = {longest_attempt(context)}",
         f"UPDATE {qualified(old, MARK)} SET body = '{ReplacementStage.ABANDONED}'"
@@ -106,7 +109,10 @@ def _abandon(context: EngineContext, server: Server, old: str, patience: LockPat
 
 
 def _copy_back(context: EngineContext, server: Server, live: Schema, kept: Table) -> ReplacementStage:
-    """Roll back a table without transactions, unless it may have taken writes since."""
+    """Roll back a non-transactional table from its `kept` copy, and return the new stage.
+
+    If its write barrier is gone, it may have taken writes since, so only warn.
+    """
     old, name = kept
     closed_name = closed_live_table(live, name, fully=True)
     if not closed_name:
@@ -127,6 +133,7 @@ def _copy_back(context: EngineContext, server: Server, live: Schema, kept: Table
 def _create_missing_triggers(
     server: Server, live: Schema, marks: Mapping[str, bytes], patience: LockPatience
 ) -> None:
+    """Recreate the triggers that the replacement dropped, from their definitions in the marker table."""
     name = text_of(marks, "table")
     # If the table was renamed since, its barrier has followed it.
     present_name = closed_live_table(live, name) or name
@@ -143,7 +150,10 @@ def _create_missing_triggers(
 
 
 def _drop_copy(context: EngineContext, server: Server, schema: Schema, table: str) -> None:
-    """The table goes before the marks, so that a kill leaves no rows that nothing explains."""
+    """Drop a working copy of the table, and its schema too unless others have put objects there.
+
+    The table goes before the marks, so that a kill never leaves rows without a record of what they are.
+    """
     context.check_lease()
     what = f"dropping {schema.name}"
     drop = f"DROP TABLE IF EXISTS {qualified(schema.name, table)}"

@@ -51,7 +51,7 @@ class ReplacedTable:
 
     @property
     def place(self) -> Table:
-        """The names of its schema and of itself."""
+        """The table as (schema name, table name)."""
         return self.schema.name, self.name
 
     @property
@@ -92,7 +92,7 @@ class ReplacedTable:
 
 
 def read_table(context: EngineContext, server: Server, place: Table) -> ReplacedTable:
-    """Raises Refused if the table is gone."""
+    """Read a live table's columns, triggers and foreign keys. Raise Refused if the table is gone."""
     schema_name, name = place
     fingerprint = int(server.plain(context, f"SELECT {fingerprint_sql(place)}"))
     schema = read_schemas(context, server, schema_name).get(schema_name)
@@ -128,11 +128,12 @@ def read_columns(context: EngineContext, server: Server, place: Table) -> dict[s
 
 
 def _uses_sequences(context: EngineContext, server: Server, place: Table) -> bool:
-    """Whether a default calls nextval, lastval or setval."""
+    """Return whether a default calls nextval, lastval or setval."""
     return bool(server.plain(context, f"SELECT 1 {_from_columns(place)} AND COLUMN_DEFAULT LIKE '%val(`%'"))
 
 
 def _read_triggers(context: EngineContext, server: Server, schema: Schema, table: str) -> bytes:
+    """Return the SQL that creates the table's INSERT and DELETE triggers, which a replacement would fire."""
     if table not in schema.trigger_tables.values():
         return b""
     check_ignored(server, [schema])
@@ -170,6 +171,7 @@ def _from_columns(place: Table) -> str:
 
 
 def _from_triggers(place: Table) -> str:
+    """Return FROM and WHERE for the table's INSERT and DELETE triggers, without our write barriers."""
     is_table = _is_table("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE", place)
     return (
         f"FROM information_schema.TRIGGERS WHERE {is_table} AND EVENT_MANIPULATION <> 'UPDATE'"
@@ -178,7 +180,10 @@ def _from_triggers(place: Table) -> str:
 
 
 def _is_table(schema_column: str, table_column: str, place: Table) -> str:
-    """Plain constants let MariaDB open only this table. The bytes tell ``Orders`` from ``orders``."""
+    """Return the condition that selects exactly this table in a view of information_schema.
+
+    Plain constants let MariaDB open only this table. The binary comparison tells ``Orders`` from ``orders``.
+    """
     schema, name = place
     return (
         f"{schema_column} = {quoted(schema)} AND {table_column} = {quoted(name)}"

@@ -71,7 +71,10 @@ def _attempt(
     old: str,
     rows: Mapping[str, str],
 ) -> None:
-    """On an error the table is as before, unless the code is ``restore.partly``."""
+    """Run the replacement script `sql` once, and clean up after it whether or not it succeeds.
+
+    On an error the table is as before, unless the code is ``restore.partly``.
+    """
     run_to_undo = rows.get("of", context.run.id)
     failure: HastewardError = RunFailed(f"the client has ended before it replaced the rows of {table}")
     try:
@@ -88,6 +91,10 @@ def _attempt(
 
 
 def _settle(context: EngineContext, server: Server, table: ReplacedTable, old: str, run: str) -> bool:
+    """Finish or roll back the replacement, and return whether the rows were replaced.
+
+    If that fails, raise ``restore.partly`` with the hint to undo `run`.
+    """
     try:
         return journal.settle(context, server, old)
     except HastewardError as error:
@@ -118,7 +125,7 @@ def _rehearse_triggers(context: EngineContext, server: Server, table: ReplacedTa
 
 
 def _without_values(error: RunFailed, table: ReplacedTable) -> HastewardError:
-    """Return an error that quotes no row."""
+    """Replace a server error about a rejected row, which may quote its data, by one that names the cause."""
     reported = _ERROR.search(error.message)
     if reported is None:
         return error

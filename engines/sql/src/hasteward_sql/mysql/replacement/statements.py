@@ -42,7 +42,7 @@ def stage_sql(old: str, stage: ReplacementStage) -> str:
 
 
 def may_lock(server: Server, table: ReplacedTable, *own_schemas: str) -> bool:
-    """Whether to use LOCK TABLES, so that the application waits instead of failing at a barrier."""
+    """Return whether to use LOCK TABLES, so that the application waits instead of failing at a barrier."""
     # Under LOCK TABLES, an INSERT does not find the sequences of the table's defaults.
     if server.galera or table.uses_sequences:
         return False
@@ -121,7 +121,7 @@ def orphans_sql(link: Link, replaced: Table, source: Table, *, into: str = "") -
 
 
 def _aliases(link: Link) -> tuple[str, str]:
-    """LOCK TABLES needs every alias, and each only once."""
+    """Return aliases for child and parent that are unique to this foreign key, as LOCK TABLES requires."""
     digest = hashlib.sha256(repr(link).encode()).hexdigest()[:12]
     return f"child_{digest}", f"parent_{digest}"
 
@@ -137,6 +137,7 @@ def _ends(link: Link, replaced: Table, source: Table) -> list[str]:
 
 
 def _lock_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
+    """Return LOCK TABLES for every table and alias of the script; nothing if locking is not possible."""
     written = [table.place, (old, table.name), (old, MARK)]
     if not may_lock(server, table, old, source[0]):
         return []
@@ -148,6 +149,10 @@ def _lock_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> 
 
 
 def _transaction_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
+    """Return the transaction that saves the live rows in the schema `old` and inserts those of `source`.
+
+    It first locks the rows, and stops if the replacement would leave orphans.
+    """
     statements = [_STREAMING] if server.galera else []
     statements += [
         "SET autocommit = 0",  # BEGIN would unlock the tables
@@ -174,7 +179,10 @@ def _transaction_sql(server: Server, table: ReplacedTable, source: Table, old: s
 
 
 def _stepwise_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
-    """For storage engines without transactions, which have no foreign keys either."""
+    """Return the replacement for a non-transactional table, recording each stage to allow a rollback.
+
+    Such storage engines have no foreign keys to check.
+    """
     return [
         _copy_sql(table, table.place, (old, table.name)),
         *_require_pending_sql(old),
@@ -185,7 +193,10 @@ def _stepwise_sql(server: Server, table: ReplacedTable, source: Table, old: str)
 
 
 def _constraint_checks_sql(server: Server) -> list[str]:
-    """Our sessions in MariaDB skip CHECK constraints, but the live table may have got one since."""
+    """Return the statement that enables CHECK constraints again, if the server normally enforces them.
+
+    Our sessions in MariaDB skip them, but the live table may have gained one since the backup.
+    """
     if server.found.get("check_constraint_checks") == "ON":
         return ["SET check_constraint_checks = ON"]
     return []
@@ -197,7 +208,10 @@ def _copy_sql(table: ReplacedTable, source: Table, target: Table) -> str:
 
 
 def _require_pending_sql(old: str) -> list[str]:
-    """The client of a killed run must stop once a later run has given its work up."""
+    """Return statements that lock the marker row, and fail unless the replacement is still pending.
+
+    The client of a killed run must stop once a later run has abandoned its work.
+    """
     is_pending = f"part = '{REPLACING}' AND body = '{ReplacementStage.PENDING}'"
     return [
         f"SELECT COUNT(*) INTO @hasteward_pending FROM {qualified(old, MARK)} WHERE {is_pending} FOR UPDATE",
@@ -206,6 +220,7 @@ def _require_pending_sql(old: str) -> list[str]:
 
 
 def _require_unaltered(table: ReplacedTable) -> str:
+    """Return a statement that fails if the table's definition has changed since it was read."""
     return _require(f"{fingerprint_sql(table.place)} = {table.fingerprint}")
 
 
