@@ -1,4 +1,4 @@
-"""Where a Cluster archives its WAL, and which base backups are there. Pure."""
+"""Finds where a Cluster archives its WAL, and which base backups that archive holds. Pure."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward import Json
+from hasteward_cnpg.facts.files import segment_timeline
 from hasteward_cnpg.facts.objects import mapping, name_of, uid_of
 from hasteward_cnpg.resources import BARMAN_PLUGIN, SKIP_ARCHIVING
 from hasteward_sql.postgresql.recovery.history import BaseBackup, parse_lsn
@@ -21,15 +22,17 @@ _CLOUD_IDENTITIES = (
 
 @dataclass(frozen=True, slots=True)
 class Archive:
-    """`method` is that of its Backups, and the key of `access` in an entry of ``externalClusters``. `server`
-    is the folder in the bucket, and `store` the name of the plugin's ObjectStore. `store_body` is that
-    object, if it was read.
-    """
+    """The object store to which a Cluster sends its WAL and base backups."""
 
+    #: ``spec.method`` of its Backup objects, and the key of `access` in an entry of ``externalClusters``
     method: str
+    #: the configuration with which another Cluster reads the archive
     access: Json
+    #: ``serverName``, the folder in the bucket
     server: str
+    #: the name of the plugin's ObjectStore; "" without the plugin
     store: str = ""
+    #: the ObjectStore itself, if it was read
     store_body: Json | None = field(default=None, repr=False)
 
     @property
@@ -51,16 +54,21 @@ class Archive:
 
 
 def archive_of(cluster: Json) -> Archive | None:
-    """The server's name is spelled out, because its default depends on the Cluster that reads."""
+    """Return the archive that the Cluster declares, or None if it has none or archiving is switched off.
+
+    ``serverName`` is always set explicitly, because its default depends on the Cluster that reads the
+    archive.
+    """
     spec = cluster["spec"]
     if mapping(cluster["metadata"].get("annotations")).get(SKIP_ARCHIVING) == "enabled":
         return None
     for plugin in spec.get("plugins") or ():
-        given = mapping(plugin.get("parameters"))
-        if plugin["name"] == BARMAN_PLUGIN and plugin.get("enabled", True) and given.get("barmanObjectName"):
-            server = given.get("serverName") or name_of(cluster)
-            access = {"name": BARMAN_PLUGIN, "parameters": {**given, "serverName": server}}
-            return Archive("plugin", access, server, given["barmanObjectName"])
+        parameters = mapping(plugin.get("parameters"))
+        is_enabled_barman = plugin["name"] == BARMAN_PLUGIN and plugin.get("enabled", True)
+        if is_enabled_barman and parameters.get("barmanObjectName"):
+            server = parameters.get("serverName") or name_of(cluster)
+            access = {"name": BARMAN_PLUGIN, "parameters": {**parameters, "serverName": server}}
+            return Archive("plugin", access, server, parameters["barmanObjectName"])
     if store := mapping(spec.get("backup")).get("barmanObjectStore"):
         server = store.get("serverName") or name_of(cluster)
         return Archive("barmanObjectStore", store | {"serverName": server}, server)
@@ -68,7 +76,10 @@ def archive_of(cluster: Json) -> Archive | None:
 
 
 def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> Iterator[BaseBackup]:
-    """The completed Backups, but not those that name another archive, major version or Cluster UID."""
+    """Yield a base backup for each completed Backup in `objects` that belongs to this cluster and archive.
+
+    A Backup whose status names another archive, major version or Cluster UID is skipped.
+    """
     expected = {
         "serverName": archive.server,
         "destinationPath": archive.access.get("destinationPath"),
@@ -78,22 +89,26 @@ def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> It
     for body in objects:
         status = mapping(body.get("status"))
         stated = {**mapping(status.get("pluginMetadata")), **status}
-        if (
-            _is_of(body, cluster, archive)
-            and status.get("phase") == "completed"
-            and all(status.get(key) for key in ("backupId", "stoppedAt", "endWal", "beginLSN", "endLSN"))
-            and all(stated.get(key, value) == value for key, value in expected.items() if value)
-        ):
-            ended, timeline = datetime.fromisoformat(status["stoppedAt"]), int(status["endWal"][:8], 16)
-            start, stop = parse_lsn(status["beginLSN"]), parse_lsn(status["endLSN"])
-            yield BaseBackup(status["backupId"], ended, timeline, start, stop)
+        if not _belongs_to(body, cluster, archive) or status.get("phase") != "completed":
+            continue
+        if not all(status.get(key) for key in ("backupId", "stoppedAt", "endWal", "beginLSN", "endLSN")):
+            continue
+        if any(key in stated and stated[key] != value for key, value in expected.items() if value):
+            continue
+        yield BaseBackup(
+            name=status["backupId"],
+            ended=datetime.fromisoformat(status["stoppedAt"]),
+            timeline=segment_timeline(status["endWal"]),
+            start=parse_lsn(status["beginLSN"]),
+            stop=parse_lsn(status["endLSN"]),
+        )
 
 
 def without_other_servers(backups: Iterable[BaseBackup], archive: Archive) -> list[BaseBackup]:
-    """Leave out the plugin's backups that were made under another ``serverName``.
+    """Return `backups`, newest first, without the backups that the plugin made under another ``serverName``.
 
-    Its Backups name no server, but the ObjectStore has the time of each server's last backup. A backup that
-    is merely newer than that time stays, because the plugin skips an update of the status that fails.
+    The plugin's Backup objects name no server, but the ObjectStore has the time of each server's last backup.
+    A backup that is merely newer than that time is kept, because the plugin skips a status update that fails.
     """
     last_backups = {
         server: datetime.fromisoformat(window["lastSuccessfulBackupTime"])
@@ -101,7 +116,8 @@ def without_other_servers(backups: Iterable[BaseBackup], archive: Archive) -> li
         if window.get("lastSuccessfulBackupTime")
     }
     own_last = last_backups.pop(archive.server, None)
-    own_backups, is_own = [], True
+    own_backups = []
+    is_own = True
     # newest first: the last backup of a server tells where the backups before it went
     for backup in sorted(backups, key=lambda backup: backup.ended, reverse=True):
         if own_last and backup.ended <= own_last:
@@ -114,33 +130,46 @@ def without_other_servers(backups: Iterable[BaseBackup], archive: Archive) -> li
 
 
 def first_point(cluster: Json, archive: Archive, objects: Iterable[Json]) -> str | None:
-    """The Cluster's ``firstRecoverabilityPoint``, unless the last Backup went to another archive: only a
-    backup updates it, so it outlasts a change of ``serverName`` or ``destinationPath``.
+    """Return the Cluster's ``firstRecoverabilityPoint``, or None if it is missing or describes another
+    archive.
+
+    Only a backup updates that field, so it outlasts a change of ``serverName`` or ``destinationPath``. It is
+    therefore ignored if the last successful Backup in `objects` went to another archive.
     """
     status = mapping(cluster.get("status"))
-    last = mapping(status.get("lastSuccessfulBackupByMethod")).get(archive.method)
-    newest = [
+    last_success = mapping(status.get("lastSuccessfulBackupByMethod")).get(archive.method)
+    last_backups = [
         body
         for body in objects
-        if last and _is_of(body, cluster, archive) and mapping(body.get("status")).get("stoppedAt") == last
+        if last_success
+        and _belongs_to(body, cluster, archive)
+        and mapping(body.get("status")).get("stoppedAt") == last_success
     ]
-    if newest and not any(base_backups(cluster, archive, newest)):
+    if last_backups and not any(base_backups(cluster, archive, last_backups)):
         return None
     return mapping(status.get("firstRecoverabilityPointByMethod")).get(archive.method)
 
 
-def _is_of(backup: Json, cluster: Json, archive: Archive) -> bool:
-    name, method = mapping(backup["spec"].get("cluster")).get("name"), backup["spec"].get("method")
-    return (name, method or "barmanObjectStore") == (name_of(cluster), archive.method)
+def _belongs_to(backup: Json, cluster: Json, archive: Archive) -> bool:
+    """Return whether a Backup object names this cluster and the archive's backup method."""
+    cluster_name = mapping(backup["spec"].get("cluster")).get("name")
+    method = backup["spec"].get("method") or "barmanObjectStore"
+    return cluster_name == name_of(cluster) and method == archive.method
 
 
 def since_first(backups: Iterable[BaseBackup], first: str | None) -> list[BaseBackup]:
-    """Oldest first, from the archive's ``firstRecoverabilityPoint``. Objects may outlive their backups, and
-    the reverse: a backup without a name stands for those that only the archive knows.
+    """Return the backups from the archive's ``firstRecoverabilityPoint`` (`first`) on, oldest first.
+
+    Backup objects may outlive their data, so older backups are dropped. The data may also outlive its Backup
+    object: if no backup ended at `first`, a nameless placeholder stands for the backups that only the archive
+    knows. Without `first`, all backups are returned.
     """
-    known = sorted(backups, key=lambda backup: backup.ended)
+    oldest_first = sorted(backups, key=lambda backup: backup.ended)
     if not first:
-        return known
-    oldest = BaseBackup("", datetime.fromisoformat(first), 0, 0, 0)
-    known = [backup for backup in known if backup.ended >= oldest.ended]
-    return known if known and known[0].ended == oldest.ended else [oldest, *known]
+        return oldest_first
+    first_time = datetime.fromisoformat(first)
+    retained = [backup for backup in oldest_first if backup.ended >= first_time]
+    if retained and retained[0].ended == first_time:
+        return retained
+    placeholder = BaseBackup(name="", ended=first_time, timeline=0, start=0, stop=0)
+    return [placeholder, *retained]

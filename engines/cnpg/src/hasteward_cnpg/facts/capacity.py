@@ -1,4 +1,4 @@
-"""Sizes and free space, with the helpers of `hasteward_sql`."""
+"""Parses the sizes and free space of a member's volumes, and re-exports the helpers of `hasteward_sql`."""
 
 from __future__ import annotations
 
@@ -32,42 +32,52 @@ __all__ = [
 
 
 #: the blocks that are used, in a line of ``df -Pk``
-_BLOCKS = re.compile(r"\s(\d+)\s+-?\d+\s+\d+%\s")
+_USED_BLOCKS = re.compile(r"\s(\d+)\s+-?\d+\s+\d+%\s")
 #: a tenth of a large volume is still plenty
 _PLENTY = 1024 * MIB
 
 
 def nearly_full(volume: VolumeFacts) -> bool:
-    """Whether less than a tenth is free, and that is not plenty."""
+    """Return whether the volume's free space is below both a tenth of its size and 1 GiB."""
     return volume.free < min(volume.size / 10, _PLENTY)
 
 
-def _field(volumes: Sequence[Volume], place: int) -> str:
-    """The field of the Cluster's spec that declares a volume. They are those of data, WAL and tablespaces."""
-    data, volume = volumes[0], volumes[place]
-    if (volume.device, volume.mount) == (data.device, data.mount):
+def _spec_field(volumes: Sequence[Volume], index: int) -> str:
+    """Return the field of the Cluster's spec that declares ``volumes[index]``.
+
+    `volumes` are in the order data, WAL, tablespaces. A directory on the data volume counts as ``storage``.
+    """
+    data_volume = volumes[0]
+    volume = volumes[index]
+    if (volume.device, volume.mount) == (data_volume.device, data_volume.mount):
         return "storage"
-    return "walStorage" if place == 1 else f"tablespaces {volume.mount.rpartition('/')[2]}"
+    if index == 1:
+        return "walStorage"
+    tablespace = volume.mount.rpartition("/")[2]
+    return f"tablespaces {tablespace}"
 
 
 def declared(volumes: Sequence[Volume]) -> dict[str, int]:
-    """Free bytes by the field of the Cluster's spec that declares the volume."""
-    return {_field(volumes, place): volume.free for place, volume in enumerate(volumes)}
+    """Return each volume's free bytes, keyed by the field of the Cluster's spec that declares the volume."""
+    return {_spec_field(volumes, index): volume.free for index, volume in enumerate(volumes)}
 
 
 def parse_volume_facts(text: str) -> tuple[VolumeFacts, ...]:
-    """Parse ``df -Pk`` of data, WAL and tablespaces, followed by ``@@`` and the fault of each.
+    """Parse the size, free space and write fault of a member's volumes.
 
-    A volume that is the same as that of the data is left out. Raises ValueError as `parse_df` does.
+    `text` is ``df -Pk`` of the data, WAL and tablespace directories. For each directory, ``@@`` and its fault
+    (empty if there is none) follow. Directories on the same volume give one entry, in which a fault wins.
+    Raises ValueError as `parse_df` does.
     """
     table, *faults = text.split("@@")
     volumes = parse_df(table)
-    found: dict[str, VolumeFacts] = {}
-    for place, (volume, line) in enumerate(zip(volumes, table.splitlines()[1:], strict=True)):
-        field = _field(volumes, place)
-        used = _BLOCKS.search(line)
-        size = volume.free + (int(used[1]) * 1024 if used else 0)
-        fault = faults[place].strip() if place < len(faults) else ""
-        if field not in found or fault:
-            found[field] = VolumeFacts(field, size, volume.free, fault)
-    return tuple(found.values())
+    by_field: dict[str, VolumeFacts] = {}
+    for index, (volume, line) in enumerate(zip(volumes, table.splitlines()[1:], strict=True)):
+        field = _spec_field(volumes, index)
+        used = _USED_BLOCKS.search(line)
+        used_bytes = int(used[1]) * 1024 if used else 0
+        size = volume.free + used_bytes
+        fault = faults[index].strip() if index < len(faults) else ""
+        if field not in by_field or fault:
+            by_field[field] = VolumeFacts(field, size, volume.free, fault)
+    return tuple(by_field.values())

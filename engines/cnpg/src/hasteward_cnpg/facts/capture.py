@@ -17,10 +17,10 @@ _VERSION = re.compile(r"\(PostgreSQL\) (\S+)")
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The state of the files; two states are equal unless something wrote in between.
+    """The state of a member's files; two states are equal unless something wrote in between.
 
-    `mark` is a checksum of the control file and of the names, sizes and times of the WAL segments; `size` is
-    the size on disk. `version` is that of the installed programs, which may be a newer minor release.
+    `mark` is a checksum of the control file and of the names, sizes and times of the WAL segments. `size` is
+    the size on disk. `version` is the version of the installed programs, which may be a newer minor release.
     """
 
     running: bool
@@ -33,12 +33,16 @@ class State:
 
 
 def parse_state(text: str, algorithm: Algorithm) -> State:
-    """Parse the sections of the script. Raises ValueError if one is missing or empty."""
+    """Parse the ``@@`` sections that describe a data directory before or after its capture.
+
+    Raises ValueError if a required section is missing or empty.
+    """
     sections = parse_sections(text)
     if "end" not in sections:
         raise ValueError("the output about the data directory is incomplete")
 
     def value(name: str) -> str:
+        """Return the first line of a required section."""
         lines = sections.get(name) or [""]
         if not lines[0]:
             raise ValueError(f"the output has no {name}")
@@ -46,13 +50,16 @@ def parse_state(text: str, algorithm: Algorithm) -> State:
 
     major = value("major")
     match = _VERSION.search(" ".join(sections.get("version", [])))
-    links = [line.partition(" ")[::2] for line in sections.get("tablespaces", [])]
+    tablespaces = {}
+    for line in sections.get("tablespaces", []):
+        oid, _, location = line.partition(" ")
+        tablespaces[oid] = location
     return State(
         running=value("server") != "gone",
         major=major,
         version=match[1] if match else major,
         size=int(value("kib")) * 1024,
-        tablespaces=dict(links),
+        tablespaces=tablespaces,
         mark=tuple(sections.get("mark", [])),
         algorithm=algorithm,
     )

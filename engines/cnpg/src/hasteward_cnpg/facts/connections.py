@@ -1,4 +1,4 @@
-"""Finds the client sessions of a server by its process titles, as it accepts no connection. Pure."""
+"""Counts client sessions by their process titles, for a server that accepts no more connections. Pure."""
 
 from __future__ import annotations
 
@@ -13,25 +13,35 @@ TITLES = r"cat /proc/[0-9]*/cmdline 2>/dev/null | tr -s '\0' '\n' | grep '^postg
 _REFUSALS = ("too many clients already", "remaining connection slots are reserved")
 #: role, database, address and state; cluster_name may come first
 _CLIENT = re.compile(r"postgres: (?:\S+: )?(\S+) \S+ (?:\[local\]|\S+\(\d+\)) ?(.*)")
-_SENDER = "walsender"
+_WAL_SENDER = "walsender"
 
 
 def out_of_connections(reason: str) -> bool:
-    """Whether the server rejected a client because no connection was free."""
+    """Return whether the error `reason` says that the server had no free connection for a client."""
     return any(words in reason for words in _REFUSALS)
 
 
 def parse_process_titles(lines: Iterable[str]) -> Connections | None:
-    """The client sessions; None if there are none."""
-    held: Counter[str] = Counter()
-    idle: Counter[str] = Counter()
+    """Count the client sessions and find the role that holds the most; return None if there are none.
+
+    A line looks like ``postgres: pg: app appdb 10.0.0.7(51234) idle``. Titles do not show the connection
+    limits, so those are 0.
+    """
+    sessions: Counter[str] = Counter()
+    idle_sessions: Counter[str] = Counter()
     for line in lines:
         match = _CLIENT.match(line)
-        if match is None or match[1] == _SENDER:
+        if match is None:
             continue
-        held[match[1]] += 1
-        idle[match[1]] += match[2].strip() == "idle"
-    if not held:
+        role, state = match.groups()
+        if role == _WAL_SENDER:
+            continue
+        sessions[role] += 1
+        if state.strip() == "idle":
+            idle_sessions[role] += 1
+    if not sessions:
         return None
-    role, count = held.most_common(1)[0]
-    return Connections(limit=0, reserved=0, used=held.total(), holder=role, held=count, idle=idle[role])
+    top_role, count = sessions.most_common(1)[0]
+    return Connections(
+        limit=0, reserved=0, used=sessions.total(), holder=top_role, held=count, idle=idle_sessions[top_role]
+    )

@@ -16,7 +16,7 @@ _SEGMENT = re.compile(r"([0-9A-F]{8})[0-9A-F]{16}")
 _HISTORY = re.compile(r"([0-9A-F]{8})\.history")
 _LSN = r"([0-9A-F]{1,8}/[0-9A-F]{1,8})"
 #: messages of pg_waldump 14 to 18 at the end of valid WAL, with the position of the first invalid record
-_ENDS = tuple(
+_INVALID_RECORD_MESSAGES = tuple(
     re.compile(words)
     for words in (
         rf"invalid record length at {_LSN}",
@@ -32,22 +32,26 @@ _ENDS = tuple(
 )
 #: messages about an invalid page. An incomplete record may start before that page. PostgreSQL 14 and 15 say
 #: "log segment" and do not print the position.
-_NO_PAGE = re.compile(
+_INVALID_PAGE = re.compile(
     r"(?:invalid magic number [0-9A-F]+|unexpected pageaddr [0-9A-F/]+|invalid info bits [0-9A-F]+"
     r"|out-of-sequence timeline ID \d+ \(after \d+\))"
     r" in (?:log|WAL) segment ([0-9A-F]{24}),(?: LSN [0-9A-F/]+,)? offset (\d+)"
 )
 #: the last complete record, as pg_waldump prints it
 _RECORD = re.compile(rf"len \(rec/tot\):\s*\d+/\s*(\d+), .*?lsn: {_LSN}")
-_PAGE = 8192
+_PAGE_BYTES = 8192
 #: size of the header of a WAL page, and of the first page of a segment
-_HEADER, _FIRST_HEADER = 24, 40
+_PAGE_HEADER_BYTES = 24
+_SEGMENT_HEADER_BYTES = 40
+_RECORD_ALIGNMENT = 8
+#: the script prints two numbers from a WAL header: system identifier and segment size
+_HEADER_FIELDS = 2
 _NO_FILE = re.compile(r'could not (?:find|open) file "?(?:[^"]*/)?([0-9A-F]{24})')
 _COMMIT_TIME = re.compile(
     r"desc: COMMIT(?:_PREPARED)? (?:[^;]*?)(\d{4}-\d\d-\d\d [0-9:.]+(?: [A-Z+\-0-9:]+)?)"
 )
 #: pg_waldump has read the WAL, and what it needs is missing or damaged
-_LACKING = re.compile(
+_WAL_MISSING_OR_DAMAGED = re.compile(
     r"could not find (?:file|any WAL file|a valid record)|could not open file .*No such file"
     r"|error in WAL record at|WAL segment size|is not there"
 )
@@ -58,8 +62,8 @@ class NoPosition(ValueError):
 
 
 def lacks_wal(message: str) -> bool:
-    """Whether pg_waldump stopped because of the WAL itself, and not because a read failed."""
-    return _LACKING.search(message) is not None
+    """Return whether pg_waldump stopped because WAL is missing or damaged, and not because a read failed."""
+    return _WAL_MISSING_OR_DAMAGED.search(message) is not None
 
 
 class Presence(StrEnum):
@@ -74,49 +78,62 @@ class Presence(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """The output of the first script. `running` is set while a server process uses the directory."""
+    """What the script `LOOK` saw in a data directory. `running` is set while a server process uses it."""
 
     presence: Presence
     running: bool
+    #: the output of pg_controldata
     control: str
     segments: tuple[str, ...]
+    #: the text of each history file, by timeline
     histories: Mapping[int, str]
+    #: free bytes on the data volume and on the WAL volume
     free: tuple[int, int] | None = None
     #: a program like pg_rewind that works on the directory now; "" if there is none
     worker: str = ""
     #: system identifier and segment size from a WAL header, if the control file is broken
     header: str = ""
+    #: the control file is missing or damaged
     broken: bool = False
+    #: standby.signal exists
     standby: bool = False
 
 
 def parse_look(text: str) -> Look:
-    """Parse the sections of the first script."""
+    """Parse the ``@@`` sections that the script `LOOK` prints about a data directory.
+
+    A server counts as running unless the output says that it is gone. Raises ValueError if the output is
+    incomplete.
+    """
     sections = parse_sections(text, strip=False)
     if "end" not in sections:
         raise ValueError("the output about the data directory is incomplete")
-    histories = {
-        int(match[1], 16): "\n".join(lines)
-        for name, lines in sections.items()
-        if (match := _HISTORY.fullmatch(name.removeprefix("history ")))
-    }
-    presence = (sections.get("presence") or ["unknown"])[0].strip()
+
+    def first_line(section: str, default: str) -> str:
+        lines = sections.get(section)
+        return lines[0].strip() if lines else default
+
+    histories = {}
+    for name, lines in sections.items():
+        if match := _HISTORY.fullmatch(name.removeprefix("history ")):
+            timeline = int(match[1], 16)
+            histories[timeline] = "\n".join(lines)
     return Look(
-        presence=Presence(presence),
-        running=(sections.get("server") or ["running"])[0].strip() != "gone",
+        presence=Presence(first_line("presence", default="unknown")),
+        running=first_line("server", default="running") != "gone",
         control="\n".join(sections.get("control", [])),
         segments=tuple(name for name in sections.get("segments", []) if _SEGMENT.fullmatch(name)),
         histories=histories,
-        free=_free(sections.get("room", [])),
-        worker=(sections.get("worker") or [""])[0].strip(),
+        free=_parse_free_bytes(sections.get("room", [])),
+        worker=first_line("worker", default=""),
         header=" ".join(sections.get("header", [])),
         broken="header" in sections,
         standby="standby" in sections,
     )
 
 
-def _free(lines: list[str]) -> tuple[int, int] | None:
-    """Free bytes on the volumes of data and WAL; None if df failed."""
+def _parse_free_bytes(lines: list[str]) -> tuple[int, int] | None:
+    """Return the free bytes on the data volume and on the WAL volume, or None if df failed."""
     try:
         volumes = parse_df("\n".join(lines))
     except ValueError:
@@ -125,34 +142,47 @@ def _free(lines: list[str]) -> tuple[int, int] | None:
 
 
 def control_of(look: Look) -> ControlFacts:
-    """The facts of the control file; if that is broken, those of the WAL, which is still readable.
+    """Return the facts of the control file, or reconstruct them from the WAL if that file is broken.
 
-    Raises NoPosition if neither is.
+    The reconstruction takes the highest timeline whose history is known, and treats the start of its oldest
+    segment as the checkpoint. Raises NoPosition if the WAL does not allow that either.
     """
     if not look.broken:
         return parse_control(look.control)
-    words = look.header.split()
-    if len(words) != 2 or not all(word.isdigit() and int(word) for word in words):  # noqa: PLR2004  explained by its context
+    header = look.header.split()
+    if len(header) != _HEADER_FIELDS or not all(field.isdigit() and int(field) for field in header):
         raise NoPosition("its control file is broken, and its WAL has no valid header")
-    timelines = {int(name[:8], 16) for name in look.segments}
-    known = [timeline for timeline in timelines if timeline == 1 or timeline in look.histories]
-    if not known:
+    timelines = {segment_timeline(name) for name in look.segments}
+    with_history = [timeline for timeline in timelines if timeline == 1 or timeline in look.histories]
+    if not with_history:
         raise NoPosition("its control file is broken, and the history file of its timeline is missing")
-    segment_bytes = int(words[1])
-    own = sorted(name for name in look.segments if int(name[:8], 16) == max(known))
-    first = segment_start(own[0], segment_bytes)
-    return ControlFacts(words[0], UNREADABLE, max(known), first, first, segment_bytes)
+    segment_bytes = int(header[1])
+    timeline = max(with_history)
+    oldest_segment = min(name for name in look.segments if segment_timeline(name) == timeline)
+    wal_start = segment_start(oldest_segment, segment_bytes)
+    return ControlFacts(
+        system_id=header[0],
+        state=UNREADABLE,
+        timeline=timeline,
+        checkpoint=wal_start,
+        redo=wal_start,
+        segment_bytes=segment_bytes,
+    )
 
 
 def parse_control(text: str) -> ControlFacts:
-    """Parse the output of pg_controldata (LC_ALL=C). Raises ValueError if a required line is missing."""
-    lines = dict(part.partition(":")[::2] for part in text.splitlines() if ":" in part)
+    """Parse the output of pg_controldata (LC_ALL=C), with lines such as ``Database cluster state: shut
+    down``.
+
+    Raises ValueError if a required line is missing.
+    """
+    by_label = dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
 
     def value(label: str) -> str:
-        found = lines.get(label, "").strip()
-        if not found:
+        printed = by_label.get(label, "").strip()
+        if not printed:
             raise ValueError(f"pg_controldata does not print {label!r}")
-        return found
+        return printed
 
     return ControlFacts(
         system_id=value("Database system identifier"),
@@ -174,26 +204,28 @@ class Start:
 
 
 def start_of(control: ControlFacts, look: Look) -> Start:
-    """Find the member's timeline: the latest with WAL that continues from its last checkpoint.
+    """Return the timeline and position from which to read a stopped member's WAL to find its end.
 
-    A standby that was following a promotion has WAL of the new timeline, while its control file still names
-    the old one. Raises NoPosition if the history file of that timeline is missing.
+    The timeline is the latest that has WAL and continues from the last checkpoint. The control file alone is
+    not enough: a standby that was following a promotion has WAL of the new timeline, while its control file
+    still names the old timeline. Raises NoPosition if the WAL or the history file is missing.
     """
-    held = {int(name[:8], 16) for name in look.segments}
-    for timeline in sorted(held, reverse=True):
+    timelines_with_wal = {segment_timeline(name) for name in look.segments}
+    for timeline in sorted(timelines_with_wal, reverse=True):
         if timeline < control.timeline:
             break
         if timeline == control.timeline:
-            return Start(timeline, control.redo, _history(timeline, look))
+            return Start(timeline, control.redo, _require_history(timeline, look))
         text = look.histories.get(timeline)
         forks = parse_history(text) if text is not None else ()
-        through = [fork for fork in forks if fork.timeline == control.timeline]
-        if through and through[0].at >= control.redo:
+        forks_from_control = [fork for fork in forks if fork.timeline == control.timeline]
+        if forks_from_control and forks_from_control[0].at >= control.redo:
             return Start(timeline, forks[-1].at, forks)
     raise NoPosition(f"there is no WAL of timeline {control.timeline}, which has its last checkpoint")
 
 
-def _history(timeline: int, look: Look) -> tuple[Fork, ...]:
+def _require_history(timeline: int, look: Look) -> tuple[Fork, ...]:
+    """Return the forks that lead to `timeline`. Raises NoPosition if its history file is missing."""
     if timeline == 1:
         return ()
     text = look.histories.get(timeline)
@@ -203,86 +235,122 @@ def _history(timeline: int, look: Look) -> tuple[Fork, ...]:
 
 
 def parse_end(start: Start, message: str, segment_bytes: int) -> Position:
-    """Where valid WAL ends, by the message at which pg_waldump stopped. Raises ValueError if unknown."""
-    end = _end_of(message, segment_bytes)
+    """Return the position at which valid WAL ends, from the `message` with which pg_waldump stopped.
+
+    The message names an invalid record or page (``invalid record length at 0/3000148``), or a missing segment
+    after `start`. Otherwise this raises NoPosition if WAL is missing or damaged, and a plain ValueError for
+    any other failure.
+    """
+    end = _end_of_valid_wal(message, segment_bytes)
     if end is not None:
         return Position(start.timeline, max(start.at, end), start.ancestors)
-    match = _NO_FILE.search(message)
-    if match is not None:
-        end = segment_start(match[1], segment_bytes)
+    missing_file = _NO_FILE.search(message)
+    if missing_file is not None:
+        end = segment_start(missing_file[1], segment_bytes)
         if end > start.at:
             return Position(start.timeline, end, start.ancestors)
-    kind = NoPosition if lacks_wal(message) else ValueError
-    raise kind(f"the end of its WAL was not found: {' '.join(message.split()) or 'no message'}")
+    error_class = NoPosition if lacks_wal(message) else ValueError
+    raise error_class(f"the end of its WAL was not found: {' '.join(message.split()) or 'no message'}")
 
 
-def _end_of(message: str, segment_bytes: int) -> Lsn | None:
-    for pattern in _ENDS:
+def _end_of_valid_wal(message: str, segment_bytes: int) -> Lsn | None:
+    """Return the end of valid WAL if pg_waldump's `message` names an invalid record or page, else None.
+
+    An incomplete record may start before an invalid page, so the end of the last complete record is preferred
+    to the start of that page.
+    """
+    for pattern in _INVALID_RECORD_MESSAGES:
         match = pattern.search(message)
         if match is not None:
             return Lsn.parse(match[1])
-    page = _NO_PAGE.search(message)
-    if page is None:
+    invalid_page = _INVALID_PAGE.search(message)
+    if invalid_page is None:
         return None
-    last = _RECORD.search(message)
-    if last is not None:
-        return record_end(Lsn.parse(last[2]), int(last[1]), segment_bytes)
-    return Lsn(segment_start(page[1], segment_bytes).position + int(page[2]))
+    last_record = _RECORD.search(message)
+    if last_record is not None:
+        length, start = last_record.groups()
+        return record_end(Lsn.parse(start), int(length), segment_bytes)
+    segment, offset = invalid_page.groups()
+    return Lsn(segment_start(segment, segment_bytes).position + int(offset))
 
 
 def record_end(at: Lsn, length: int, segment_bytes: int) -> Lsn:
-    """Where a record of `length` bytes ends that starts at `at`; on each new page it continues after the
-    header.
+    """Return the position after the WAL record that starts at `at` and has `length` bytes.
+
+    On each new page, the record continues after the page header. Its end is padded to a multiple of 8 bytes.
     """
-    position, left = at.position, length
-    while left > (room := _PAGE - position % _PAGE):
-        position, left = position + room, left - room
-        position += _HEADER if position % segment_bytes else _FIRST_HEADER
-    return Lsn(-(-(position + left) // 8) * 8)
+    position = at.position
+    remaining = length
+    left_on_page = _PAGE_BYTES - position % _PAGE_BYTES
+    while remaining > left_on_page:
+        position += left_on_page
+        remaining -= left_on_page
+        starts_segment = position % segment_bytes == 0
+        position += _SEGMENT_HEADER_BYTES if starts_segment else _PAGE_HEADER_BYTES
+        left_on_page = _PAGE_BYTES - position % _PAGE_BYTES
+    end = position + remaining
+    padding = -end % _RECORD_ALIGNMENT
+    return Lsn(end + padding)
+
+
+def segment_timeline(name: str) -> int:
+    """Return the timeline of a WAL segment, which is the first eight hexadecimal digits of its name."""
+    return int(name[:8], 16)
 
 
 def segment_number(name: str, segment_bytes: int) -> int:
-    """The number of a WAL segment, which does not depend on its timeline."""
-    return int(name[8:16], 16) * (0x100000000 // segment_bytes) + int(name[16:24], 16)
+    """Return the sequence number of a WAL segment, which does not depend on its timeline.
+
+    A name has three parts of eight hexadecimal digits: the timeline, the ID of a 4 GiB range of WAL, and the
+    segment within that range.
+    """
+    segments_per_id = 0x100000000 // segment_bytes
+    return int(name[8:16], 16) * segments_per_id + int(name[16:24], 16)
 
 
 def segment_start(name: str, segment_bytes: int) -> Lsn:
-    """The position at which a WAL segment starts."""
+    """Return the position at which the WAL segment `name` starts."""
     return Lsn(segment_number(name, segment_bytes) * segment_bytes)
 
 
 def segment_name(timeline: int, at: Lsn, segment_bytes: int) -> str:
-    """The WAL segment that contains a position."""
+    """Return the name of the WAL segment that contains position `at` on `timeline`."""
     number = at.position // segment_bytes
-    per_id = 0x100000000 // segment_bytes
-    return f"{timeline:08X}{number // per_id:08X}{number % per_id:08X}"
+    segments_per_id = 0x100000000 // segment_bytes
+    return f"{timeline:08X}{number // segments_per_id:08X}{number % segments_per_id:08X}"
 
 
 def segments_with(position: Position, at: Lsn, segment_bytes: int) -> tuple[str, ...]:
-    """The segments that contain the byte at `at`, the newest first; empty if the history does not reach it.
+    """Return the names of the WAL files that may contain the byte at `at`, the newest timeline first.
 
-    A promotion copies the current segment to the new timeline and renames the old one. So WAL before a switch
-    is in the new timeline's segment, or in one that ends in ``.partial``.
+    A promotion copies the current segment to the new timeline and renames the original. So WAL from just
+    before a switch is in the new timeline's segment, or in a file that ends in ``.partial``. The result is
+    empty if the history that leads to `position` does not reach `at`.
     """
     stretches = past(position, at)
     if not stretches:
         return ()
     segment = at.position // segment_bytes
-    found = [
+    names = [
         segment_name(stretch.timeline, at, segment_bytes)
         for stretch in stretches
         if stretch.start.position // segment_bytes == segment or stretch is stretches[0]
     ]
-    return (*reversed(found), f"{found[0]}.partial")
+    return (*reversed(names), f"{names[0]}.partial")
 
 
 def parse_tally(texts: Iterable[str]) -> Tally:
-    """The number of commits and the time of the last one, from two lines per stretch."""
-    commits, last = 0, ""
+    """Return the total number of commits, and the time of the last commit, in consecutive stretches of WAL.
+
+    Each text covers one stretch in two lines: the number of commits, and the last commit record as pg_waldump
+    prints it.
+    """
+    commits = 0
+    last_time = ""
     for text in texts:
         number, _, record = text.strip().partition("\n")
         commits += int(number)
         match = _COMMIT_TIME.search(record)
         if match is not None:
-            last = match[1]
-    return Tally(commits, last)
+            last_time = match[1]
+    return Tally(commits, last_time)

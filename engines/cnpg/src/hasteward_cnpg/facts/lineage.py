@@ -20,10 +20,10 @@ _LINE = re.compile(r"\s*(\d+)\s+([0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8})(\s.*)?")
 
 
 def parse_history(text: str) -> tuple[Fork, ...]:
-    """Parse one history file, oldest line first. Raises ValueError for an invalid line.
+    """Parse a timeline history file into forks, oldest first. Raises ValueError for an invalid line.
 
-    Timeline numbers must increase, as the server writes them; positions need not, after a restore to an
-    earlier point.
+    A line looks like ``1  0/3000148  no recovery target specified``. Timeline numbers must increase, as the
+    server writes them. Positions may decrease, after a restore to an earlier point.
     """
     forks: list[Fork] = []
     for line in text.splitlines():
@@ -40,14 +40,14 @@ def parse_history(text: str) -> tuple[Fork, ...]:
 
 
 def rewinds(position: Position) -> tuple[Fork, ...]:
-    """Forks before an earlier fork: the result of a restore to an earlier point in time."""
+    """Return the forks that lie before an older fork in the WAL, as after a restore to an earlier time."""
     highest: Lsn | None = None
-    found = []
+    backward_forks = []
     for fork in position.ancestors:
         if highest is not None and fork.at < highest:
-            found.append(fork)
+            backward_forks.append(fork)
         highest = fork.at if highest is None else max(highest, fork.at)
-    return tuple(found)
+    return tuple(backward_forks)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,9 +60,10 @@ class Stretch:
 
 
 def path(position: Position) -> tuple[Stretch, ...]:
-    """The path that leads to a position; each stretch starts where the previous one ends.
+    """Return the stretches of WAL, at most one per timeline, that lead from the beginning to `position`.
 
-    A fork before an earlier one cuts the path back to it. A timeline without WAL is no stretch.
+    Each stretch starts where the previous stretch ends. A fork that lies before an older fork (a restore to
+    an earlier time) cuts the path back to that point. A timeline without WAL gets no stretch.
     """
     stretches: list[Stretch] = []
     for fork in (*position.ancestors, Fork(position.timeline, position.end)):
@@ -87,7 +88,11 @@ class Order(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """Two paths, seen from the first: where they diverge (or one ends), and the bytes past that in each."""
+    """The comparison of two members' WAL, seen from the first member.
+
+    `fork` is where their paths diverge, or where the shorter path ends. `mine` and `theirs` are the bytes
+    that the first and the second member have past that point.
+    """
 
     order: Order
     fork: Lsn
@@ -95,10 +100,14 @@ class Relation:
     theirs: int
 
 
-def compare(one: Position, other: Position) -> Relation:
-    """Compare `one` with `other`, in bytes of WAL. Both must have the same system identifier."""
-    fork = _fork(path(one), path(other))
-    mine, theirs = one.end - fork, other.end - fork
+def compare(position: Position, other: Position) -> Relation:
+    """Return whether `position` equals, is behind, is ahead of or diverges from `other`, and by how much.
+
+    Both positions must have the same system identifier.
+    """
+    fork = _last_shared_position(path(position), path(other))
+    mine = position.end - fork
+    theirs = other.end - fork
     if mine > 0 and theirs > 0:
         order = Order.DIVERGED
     elif mine > 0:
@@ -110,10 +119,10 @@ def compare(one: Position, other: Position) -> Relation:
     return Relation(order, fork, max(0, mine), max(0, theirs))
 
 
-def _fork(one: tuple[Stretch, ...], other: tuple[Stretch, ...]) -> Lsn:
-    """The last position that both paths share."""
+def _last_shared_position(my_path: tuple[Stretch, ...], their_path: tuple[Stretch, ...]) -> Lsn:
+    """Return the last WAL position that both paths share."""
     shared = Lsn(0)
-    for mine, theirs in zip(one, other, strict=False):
+    for mine, theirs in zip(my_path, their_path, strict=False):
         if mine.timeline != theirs.timeline:
             return shared
         if mine.end != theirs.end:
@@ -123,7 +132,7 @@ def _fork(one: tuple[Stretch, ...], other: tuple[Stretch, ...]) -> Lsn:
 
 
 def past(position: Position, fork: Lsn) -> tuple[Stretch, ...]:
-    """The part of a path past `fork`, in which commits are counted."""
+    """Return the stretches of WAL between `fork` and `position`, for example to count the commits in them."""
     return tuple(
         Stretch(stretch.timeline, max(stretch.start, fork), stretch.end)
         for stretch in path(position)

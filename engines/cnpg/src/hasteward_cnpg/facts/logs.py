@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from enum import IntEnum
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward_cnpg.evidence import Trouble
 from hasteward_cnpg.evidence.volumes import FailedWrite
@@ -42,7 +42,7 @@ _FATAL = frozenset({"FATAL", "PANIC"})
 #: a former primary recovers under pg_rewind first, and the server's messages are then no JSON records
 _REWIND = "pg_rewind"
 _READY = "database system is ready to accept"
-#: it streams; a rejected receiver logs this too, with the error right after it
+#: the standby streams; a rejected receiver logs this too, with the error right after it
 _STREAMS = "started streaming WAL from primary"
 #: an error in plain text, from a server whose log is not collected yet, or from a tool
 _PLAIN_ERROR = re.compile(r"\b(?:FATAL|PANIC):  .*|^(?:pg_\w+|postgres): (?:error: |fatal: |could not ).*")
@@ -75,86 +75,121 @@ class _Weight(IntEnum):
     SERVER = 4
 
 
+class _LoggedError(NamedTuple):
+    """A message that may explain why a server is down."""
+
+    weight: _Weight
+    text: str
+
+
 def last_error(lines: Iterable[str]) -> str:
-    """The line that best explains why the server is down or does not stream; "" if there is none.
+    """Return the log message that best explains why the server is down or does not stream, or "".
 
-    Only the message is taken, and of clients' sessions only a PANIC: details, statements and the errors of
-    sessions contain rows.
+    That is the last error of the highest weight since the server last became ready or began to stream.
+    Details, statements and the errors of client sessions (except a PANIC) are never used, because they
+    contain rows.
     """
-    weight, text = 0, ""
-    for entry in _entries(lines):
+    best: _LoggedError | None = None
+    for entry in _json_entries(lines):
         record = entry.get("record")
-        message = str(record.get("message", "")) if isinstance(record, Mapping) else ""
-        if _READY in message or _STREAMS in message:
-            weight, text = 0, ""
-        found = _record_error(record) if isinstance(record, Mapping) else _plain_error(entry)
-        if found is not None and found[0] >= weight and not _ROUTINE.search(found[1]):
-            weight, text = found
-    return without_secrets(text)
+        if isinstance(record, Mapping):
+            if _reports_ready_or_streaming(record):
+                best = None
+            error = _record_error(record)
+        else:
+            error = _plain_error(entry)
+        if error is None or _ROUTINE.search(error.text):
+            continue
+        if best is None or error.weight >= best.weight:
+            best = error
+    return "" if best is None else without_secrets(best.text)
 
 
-def _record_error(record: Mapping[str, Any]) -> tuple[_Weight, str] | None:
-    severity, message = record.get("error_severity"), str(record.get("message", ""))
-    if severity != "PANIC" and (record.get("user_name") or record.get("connection_from")):
+def _reports_ready_or_streaming(record: Mapping[str, Any]) -> bool:
+    """Return whether a log record says that the server works, so that earlier problems are resolved."""
+    message = str(record.get("message", ""))
+    return _READY in message or _STREAMS in message
+
+
+def _record_error(record: Mapping[str, Any]) -> _LoggedError | None:
+    """Return the fatal error or process crash that a PostgreSQL log record reports, or None.
+
+    Of a client session only a PANIC counts, because its other errors may contain rows.
+    """
+    severity = record.get("error_severity")
+    message = str(record.get("message", ""))
+    is_client_session = record.get("user_name") or record.get("connection_from")
+    if is_client_session and severity != "PANIC":
         return None
     if severity in _FATAL:
-        receiver = record.get("backend_type") == "walreceiver"
-        return _Weight.RECEIVER if receiver else _Weight.SERVER, f"{severity}: {message}"
-    return (_Weight.CRASH, message) if _CRASH.search(message) else None
+        weight = _Weight.RECEIVER if record.get("backend_type") == "walreceiver" else _Weight.SERVER
+        return _LoggedError(weight, f"{severity}: {message}")
+    if _CRASH.search(message):
+        return _LoggedError(_Weight.CRASH, message)
+    return None
 
 
-def _plain_error(entry: Mapping[str, Any]) -> tuple[_Weight, str] | None:
+def _plain_error(entry: Mapping[str, Any]) -> _LoggedError | None:
+    """Return the error in a log entry that has no PostgreSQL record, or None.
+
+    Such entries come from the instance manager, from tools, and from a server whose log is not collected yet.
+    """
     text = str(entry.get("msg", ""))
-    if found := _PLAIN_ERROR.search(text):
-        return _Weight.SERVER, found[0]
-    if any(words in text for words, _ in _MANAGER_MESSAGES):
-        return _Weight.CRASH, text
+    if match := _PLAIN_ERROR.search(text):
+        return _LoggedError(_Weight.SERVER, match[0])
+    if any(phrase in text for phrase, _ in _MANAGER_MESSAGES):
+        return _LoggedError(_Weight.CRASH, text)
     if entry.get("level") == "error":
-        return _Weight.MANAGER, ": ".join(filter(None, (text, str(entry.get("error", "")))))
+        parts = (text, str(entry.get("error", "")))
+        return _LoggedError(_Weight.MANAGER, ": ".join(part for part in parts if part))
     return None
 
 
 def failed_write(lines: Iterable[str], now: datetime) -> FailedWrite | None:
-    """The last write that the file system has refused since the server became ready."""
-    found = None
-    for entry in _entries(lines):
+    """Return the last write that the file system refused since the server became ready, or None."""
+    last_failure = None
+    for entry in _json_entries(lines):
         record = entry.get("record")
         if not isinstance(record, Mapping):
             continue
-        message, age = str(record.get("message", "")), age_of(entry.get("ts"), now)
+        message = str(record.get("message", ""))
+        age = age_of(entry.get("ts"), now)
+        error = _WRITE_ERROR.match(message)
         if _READY in message:
-            found = None
-        elif age is not None and (error := _WRITE_ERROR.match(message)):
-            found = FailedWrite(without_secrets(error[0]), age, for_space=error[1] == _NO_SPACE)
-    return found
+            last_failure = None
+        elif age is not None and error:
+            last_failure = FailedWrite(without_secrets(error[0]), age, for_space=error[1] == _NO_SPACE)
+    return last_failure
 
 
 def troubles(lines: Iterable[str]) -> frozenset[Trouble]:
-    """Problems in the log since the server last became ready or streamed; earlier ones are resolved."""
-    found: set[Trouble] = set()
-    for entry in _entries(lines):
+    """Return the known problems that were logged since the server last became ready or began to stream."""
+    unresolved: set[Trouble] = set()
+    for entry in _json_entries(lines):
         record = entry.get("record")
         if isinstance(record, Mapping):
-            message = str(record.get("message", ""))
-            if _READY in message or _STREAMS in message:
-                found.clear()
-            found |= _of_record(record)
+            if _reports_ready_or_streaming(record):
+                unresolved.clear()
+            unresolved |= _troubles_in_record(record)
         else:
             text = str(entry.get("msg", ""))
-            found |= {trouble for words, trouble in _MANAGER_MESSAGES if words in text}
+            unresolved |= {trouble for phrase, trouble in _MANAGER_MESSAGES if phrase in text}
             if entry.get("logger") == _REWIND:
-                found |= _of_rewind(text)
-    return frozenset(found)
+                unresolved |= _troubles_in_rewind_output(text)
+    return frozenset(unresolved)
 
 
 def login_troubles(error: str) -> frozenset[Trouble]:
-    """Problems that the error of our own login shows. The log is no source for them: a client's session may
-    fail on a database that is just being dropped.
+    """Return `NO_LOGIN` if the `error` of hasteward's own login shows damaged server files, else nothing.
+
+    The server's log is not used for this, because a client's session may fail in the same way on a database
+    that is just being dropped.
     """
     return frozenset({Trouble.NO_LOGIN} if _LOGIN_DAMAGE.search(error) else ())
 
 
-def _entries(lines: Iterable[str]) -> Iterator[Mapping[str, Any]]:
+def _json_entries(lines: Iterable[str]) -> Iterator[Mapping[str, Any]]:
+    """Yield the log lines that are JSON objects, parsed, and skip all other lines."""
     for line in lines:
         try:
             entry = json.loads(line)
@@ -164,14 +199,19 @@ def _entries(lines: Iterable[str]) -> Iterator[Mapping[str, Any]]:
             yield entry
 
 
-def _of_record(record: Mapping[str, Any]) -> set[Trouble]:
+def _troubles_in_record(record: Mapping[str, Any]) -> set[Trouble]:
+    """Return the known problems that a PostgreSQL log record names, if it is FATAL or PANIC."""
     if record.get("error_severity") not in _FATAL:
         return set()
     text = " ".join(str(record.get(part, "")) for part in ("message", "detail"))
     return {trouble for words, trouble in _SERVER_MESSAGES if words in text}
 
 
-def _of_rewind(text: str) -> set[Trouble]:
+def _troubles_in_rewind_output(text: str) -> set[Trouble]:
+    """Return the known problems in a FATAL or PANIC line that the server printed under pg_rewind.
+
+    A former primary recovers under pg_rewind first, and its messages are then plain text, not JSON records.
+    """
     if not any(f" {severity}:  " in text for severity in _FATAL):
         return set()
     return {trouble for words, trouble in _SERVER_MESSAGES if words in text}

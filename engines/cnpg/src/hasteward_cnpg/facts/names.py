@@ -4,36 +4,48 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from itertools import count
 
 from hasteward_cnpg.resources import SLOT_PREFIX
 
 
 def slot_name(member: str, prefix: str = SLOT_PREFIX) -> str:
-    """The replication slot of a member: each run of characters outside ``a-z0-9_`` becomes an underscore."""
+    """Return the name that the operator gives a member's replication slot: ``_cnpg_pg_2`` for ``pg-2``."""
     return prefix + re.sub(r"[^a-z0-9_]+", "_", member.lower())
 
 
 def claim_of_tablespace(member: str, tablespace: str) -> str:
-    """The volume claim of a member's tablespace; characters that Kubernetes does not allow are replaced."""
-    first = f"1{tablespace[1:]}" if tablespace.startswith("_") else tablespace
-    return f"{member}-tbs-{re.sub('[_$]', '-', first).lower()}"
+    """Return the name of the PVC that holds a member's tablespace.
+
+    Characters that Kubernetes does not allow in a name are replaced as the operator replaces them.
+    """
+    name = f"1{tablespace[1:]}" if tablespace.startswith("_") else tablespace
+    return f"{member}-tbs-{re.sub('[_$]', '-', name).lower()}"
 
 
 def claim_of(member: str, field: str) -> str:
-    """The member's claim for the volume that `field` of the Cluster's spec declares."""
-    kind, _, name = field.partition(" ")
-    return {"storage": member, "walStorage": f"{member}-wal"}.get(kind) or claim_of_tablespace(member, name)
+    """Return the name of the member's PVC for the volume that `field` of the Cluster's spec declares.
+
+    `field` is ``storage``, ``walStorage`` or ``tablespaces NAME``.
+    """
+    kind, _, tablespace = field.partition(" ")
+    if kind == "storage":
+        return member
+    if kind == "walStorage":
+        return f"{member}-wal"
+    return claim_of_tablespace(member, tablespace)
 
 
 def next_member(members: Iterable[str], gone: str) -> str:
-    """The name of the member that replaces `gone`: the lowest free number."""
+    """Return the name that the operator gives the replacement of `gone`: it takes the lowest free number."""
     taken = {ordinal_of(member) for member in members if member != gone}
-    number = next(number for number in count(1) if number not in taken)
-    return f"{gone.rpartition('-')[0]}-{number}"
+    number = 1
+    while number in taken:
+        number += 1
+    cluster_name = gone.rpartition("-")[0]
+    return f"{cluster_name}-{number}"
 
 
 def ordinal_of(member: str) -> int | None:
-    """The number in a member's name (``pg-2``), None if there is none."""
+    """Return the number in a member's name (2 for ``pg-2``), or None if there is none."""
     number = member.rpartition("-")[2]
     return int(number) if number.isascii() and number.isdigit() else None

@@ -45,42 +45,49 @@ class Declared:
 
 
 def declared(cluster: Mapping[str, Any]) -> tuple[Declared, ...]:
-    """All declared methods, the preferred one first. Of several plugins the one that archives WAL comes
-    first.
+    """Return the backup methods that the Cluster declares, in order of preference.
+
+    Plugins come first, led by the plugin that archives WAL; then the object store, then volume snapshots.
     """
     spec = mapping(cluster.get("spec"))
     backup = mapping(spec.get("backup"))
-    found = [Declared(Method.PLUGIN, name) for name in _plugins(spec, mapping(cluster.get("status")))]
-    found += [
+    methods = [
+        Declared(Method.PLUGIN, name) for name in _backup_plugins(spec, mapping(cluster.get("status")))
+    ]
+    methods += [
         Declared(method) for method in (Method.OBJECT_STORE, Method.SNAPSHOT) if backup.get(method.value)
     ]
-    return tuple(found)
+    return tuple(methods)
 
 
-def _plugins(spec: Mapping[str, Any], status: Mapping[str, Any]) -> list[str]:
-    """Enabled plugins; without those that cannot make backups, if the operator reports that."""
-    capabilities = {
-        str(mapping(one).get("name")): mapping(one).get("backupCapabilities") or ()
-        for one in status.get("pluginStatus") or ()
-    }
-    some_can = any(capabilities.values())
-    rows = [mapping(one) for one in spec.get("plugins") or ()]
-    rows.sort(key=lambda row: not row.get("isWALArchiver"))
-    return [
-        str(row.get("name"))
-        for row in rows
-        if row.get("enabled", True) and (capabilities.get(str(row.get("name")), True) or not some_can)
-    ]
+def _backup_plugins(spec: Mapping[str, Any], status: Mapping[str, Any]) -> list[str]:
+    """Return the names of the Cluster's enabled plugins that may make backups, the WAL archiver first.
+
+    A plugin that the status lists without backup capabilities is left out, but only if the operator reports
+    such capabilities for some other plugin.
+    """
+    reports = [mapping(row) for row in status.get("pluginStatus") or ()]
+    can_back_up = {str(report.get("name")): bool(report.get("backupCapabilities")) for report in reports}
+    plugins = [mapping(row) for row in spec.get("plugins") or ()]
+    plugins.sort(key=lambda plugin: not plugin.get("isWALArchiver"))
+    enabled = [str(plugin.get("name")) for plugin in plugins if plugin.get("enabled", True)]
+    if not any(can_back_up.values()):
+        return enabled
+    return [name for name in enabled if can_back_up.get(name, True)]
 
 
 def backup_name(cluster: ClusterRef, job: str) -> str:
-    """The name of our Backup: the cluster and the start time."""
-    ending = f"-{job.lower()}"
-    return f"{cluster.name[: _NAME_CHARACTERS - len(ending)].rstrip('-.')}{ending}"
+    """Return the name for a new Backup object: the cluster's name and `job`, which is the start time.
+
+    The cluster's name is shortened if necessary, because the operator uses the result as a label value.
+    """
+    suffix = f"-{job.lower()}"
+    prefix = cluster.name[: _NAME_CHARACTERS - len(suffix)].rstrip("-.")
+    return prefix + suffix
 
 
 def backup_body(cluster: ClusterRef, name: str, method: Declared, run: str) -> Json:
-    """The Backup object. The Cluster decides which member is backed up."""
+    """Return the Backup object that asks the operator for a backup. The Cluster's spec chooses the member."""
     spec: Json = {"cluster": {"name": cluster.name}, "method": method.method.value}
     if method.plugin:
         spec["pluginConfiguration"] = {"name": method.plugin}
@@ -102,7 +109,7 @@ class Phase(StrEnum):
 
     #: not started: another backup runs, or its member is not ready
     WAITING = "waiting"
-    #: WAL archiving failed: the operator never takes it up again, and starts no later one while it exists
+    #: WAL archiving failed: the operator never retries this Backup, which blocks all later Backups
     STUCK = "stuck"
     WORKING = "working"
     COMPLETED = "completed"
@@ -136,21 +143,24 @@ class BackupState:
 
 
 def parse_backup(body: Mapping[str, Any]) -> BackupState:
-    """Parse the status; an unknown phase counts as still running."""
+    """Parse the status of a Backup object; an unknown phase counts as still running."""
     status = mapping(body.get("status"))
 
     def text(name: str) -> str:
+        """Return a field of the status on one line, or "" if it is missing."""
         return " ".join(str(status.get(name) or "").split())
 
     status_text = text("phase")
     details = {name: text(name) for name in _DETAILS if text(name)}
-    elements = mapping(status.get("snapshotBackupStatus")).get("elements") or ()
-    if elements:
-        details["snapshots"] = ", ".join(str(mapping(one).get("name")) for one in elements)
+    snapshots = mapping(status.get("snapshotBackupStatus")).get("elements") or ()
+    if snapshots:
+        details["snapshots"] = ", ".join(str(mapping(snapshot).get("name")) for snapshot in snapshots)
+    errors = [text("error"), text("commandError")]
+    distinct_errors = dict.fromkeys(error for error in errors if error)
     return BackupState(
         phase=_PHASES.get(status_text, Phase.WORKING),
         status=status_text or "not started",
-        error="; ".join(dict.fromkeys(filter(None, (text("error"), text("commandError"))))),
+        error="; ".join(distinct_errors),
         member=str(mapping(status.get("instanceID")).get("podName") or ""),
         started=text("startedAt"),
         stopped=text("stoppedAt"),
@@ -159,7 +169,10 @@ def parse_backup(body: Mapping[str, Any]) -> BackupState:
 
 
 def stuck_backups(cluster: ClusterRef, backups: Sequence[Mapping[str, Any]]) -> list[str]:
-    """The names of the cluster's Backups that keep all later ones from starting."""
+    """Return the names of the cluster's Backups that are stuck because WAL archiving failed.
+
+    The operator starts no later Backup while such a Backup exists.
+    """
     return sorted(
         name_of(body)
         for body in backups
@@ -169,10 +182,10 @@ def stuck_backups(cluster: ClusterRef, backups: Sequence[Mapping[str, Any]]) -> 
 
 
 def native_plan(cluster: ClusterRef, name: str, method: Declared, others: Sequence[Declared]) -> Plan:
-    """The plan of a native backup; other declared methods are listed."""
+    """Return the plan for a backup by the operator. `others` are the other declared methods, for a note."""
     notes = ["nothing is written to the restic repository, and the operator handles retention"]
     if others:
-        methods = ", ".join(str(one) for one in others)
+        methods = ", ".join(str(other) for other in others)
         notes.append(f"the Cluster also declares {methods}: choose with --native-method")
     return Plan(
         title=f"back {cluster.namespace}/{cluster.name} up by its operator ({method})",

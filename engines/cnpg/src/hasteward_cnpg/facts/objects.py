@@ -1,4 +1,4 @@
-"""Parses the Cluster object, pods and volume claims."""
+"""Parses the Cluster object, pods and PVCs."""
 
 from __future__ import annotations
 
@@ -29,29 +29,40 @@ from hasteward_cnpg.resources import (
     WAL_MOUNT,
 )
 
-_ENDED = frozenset({"Succeeded", "Failed"})
+_ENDED_PHASES = frozenset({"Succeeded", "Failed"})
 #: the operator's default, unless postgresUID and postgresGID are set
-_USER = 26
+_DEFAULT_ID = 26
 #: The kubelet sets startTime and the first Ready condition together, with a resolution of a second. No server
 #: becomes ready and unready again within that time.
 _FIRST_SECONDS = 2.0
 
 
 def mapping(value: Any) -> Mapping[str, Any]:
-    """`value` if it is an object, else an empty one: missing parts of a Kubernetes object count as empty."""
+    """Return `value` if it is a mapping, else ``{}``: a missing part of a Kubernetes object counts as
+    empty.
+    """
     return value if isinstance(value, Mapping) else {}
 
 
+def _find_by(rows: Iterable[Any] | None, key: str, value: str) -> Mapping[str, Any]:
+    """Return the first entry of a list in a Kubernetes object whose `key` is `value`, or ``{}``."""
+    for row in rows or ():
+        if mapping(row).get(key) == value:
+            return mapping(row)
+    return {}
+
+
 def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> ClusterFacts:
-    """The facts of a Cluster; without `now` all ages are None."""
-    status, spec = mapping(body.get("status")), mapping(body.get("spec"))
+    """Parse a Cluster object. Without `now`, all ages are None."""
+    status = mapping(body.get("status"))
+    spec = mapping(body.get("spec"))
     annotations = mapping(mapping(body.get("metadata")).get("annotations"))
     fenced, note = parse_fences(str(annotations.get(FENCED_INSTANCES, "")))
     slots = mapping(mapping(spec.get("replicationSlots")).get("highAvailability"))
     source = replica_source(body) or ""
-    externals = map(mapping, spec.get("externalClusters") or ())
-    external = mapping(next((row for row in externals if row.get("name") == source), None))
+    external = _find_by(spec.get("externalClusters"), "name", source)
     plugin = mapping(external.get("plugin"))
+    source_has_plugin = plugin and plugin.get("enabled", True)
     return ClusterFacts(
         instances=int(spec.get("instances") or 0),
         instance_names=tuple(str(name) for name in status.get("instanceNames") or ()),
@@ -66,12 +77,12 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         target_age=age_of(status.get("targetPrimaryTimestamp"), now),
         source=source,
         source_streams=bool(external.get("connectionParameters")),
-        source_archives=bool(external.get("barmanObjectStore") or (plugin and plugin.get("enabled", True))),
-        sizes=_sizes(spec),
+        source_archives=bool(external.get("barmanObjectStore") or source_has_plugin),
+        sizes=_declared_sizes(spec),
         legacy_synchronous=bool(spec.get("minSyncReplicas")),
         held=HELD_BY in annotations,
         reported_ready=frozenset(mapping(status.get("instancesStatus")).get("healthy") or ()),
-        archives=_archives(spec),
+        archives=_may_archive(spec),
         archive_error=_archive_error(_condition(status, "ContinuousArchiving")),
         slot_prefix=str(slots.get("slotPrefix") or SLOT_PREFIX),
         diverged=_diverged_replicas(status),
@@ -79,48 +90,68 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
 
 
 def _diverged_replicas(status: Mapping[str, Any]) -> frozenset[str]:
-    """A promoted member stays listed until the operator's next pass, but is not fenced for that."""
+    """Return the members that the operator lists as diverged, except the current and the target primary.
+
+    A promoted member stays listed until the operator's next pass, but the operator does not fence it for
+    that.
+    """
     primaries = {status.get("currentPrimary"), status.get("targetPrimary")}
     return frozenset(name for name in mapping(status.get("divergedInstances")) if name not in primaries)
 
 
-def _archives(spec: Mapping[str, Any]) -> bool:
-    """Whether the operator may archive WAL; otherwise its archive_command succeeds without doing anything.
+def _may_archive(spec: Mapping[str, Any]) -> bool:
+    """Return whether the operator may archive WAL; otherwise its archive_command succeeds but does nothing.
 
-    It offers each segment to every enabled plugin, whether that is marked with isWALArchiver or not.
+    The operator offers each segment to every enabled plugin, whether it is marked with isWALArchiver or not.
     """
     by_plugin = any(mapping(row).get("enabled", True) for row in spec.get("plugins") or ())
     return by_plugin or bool(mapping(spec.get("backup")).get("barmanObjectStore"))
 
 
 def _archive_error(condition: Mapping[str, Any]) -> str:
+    """Return the redacted message of a failing ``ContinuousArchiving`` condition, or "" if it is not
+    failing.
+    """
     if condition.get("status") != "False":
         return ""
     return without_secrets(str(condition.get("message") or condition.get("reason") or "no message"))
 
 
-def _sizes(spec: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
-    """The declared size of each kind of volume; "" if it is only in a template."""
-    kinds = {field: spec.get(field) for field in ("storage", "walStorage") if spec.get(field)}
-    for row in spec.get("tablespaces") or ():
-        kinds[f"tablespaces {mapping(row).get('name')}"] = mapping(row).get("storage")
-    return tuple((field, str(mapping(declared).get("size") or "")) for field, declared in kinds.items())
+def _declared_sizes(spec: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+    """Return a pair such as ``("walStorage", "10Gi")`` for each volume that the Cluster's spec declares.
+
+    The size is "" if it is given only in a PVC template.
+    """
+    volumes = {field: spec.get(field) for field in ("storage", "walStorage") if spec.get(field)}
+    for tablespace in spec.get("tablespaces") or ():
+        volumes[f"tablespaces {mapping(tablespace).get('name')}"] = mapping(tablespace).get("storage")
+    return tuple((field, str(mapping(volume).get("size") or "")) for field, volume in volumes.items())
 
 
 def replica_source(body: Mapping[str, Any]) -> str | None:
-    """The cluster that a replica cluster follows; None for a primary cluster."""
+    """Return the name of the cluster that a replica cluster follows, or None for a primary cluster.
+
+    ``spec.replica.enabled`` decides if it is set. Otherwise a Cluster is a replica if
+    ``spec.replica.primary`` names another cluster.
+    """
     replica = mapping(mapping(body.get("spec")).get("replica"))
     if not replica:
         return None
-    enabled = replica.get("enabled")
-    itself = str(replica.get("self") or name_of(body))
+    own_name = str(replica.get("self") or name_of(body))
     primary = str(replica.get("primary") or "")
-    follows = bool(enabled) if enabled is not None else bool(primary) and primary != itself
-    return str(replica.get("source") or primary or "another one") if follows else None
+    is_replica = replica.get("enabled")
+    if is_replica is None:
+        is_replica = bool(primary) and primary != own_name
+    if not is_replica:
+        return None
+    return str(replica.get("source") or primary or "another one")
 
 
 def parse_fences(text: str) -> tuple[frozenset[str], str]:
-    """The fenced names, and why the annotation is invalid (the operator ignores invalid JSON)."""
+    """Parse the fencing annotation, such as ``["pg-2"]``, into the fenced names and an error ("" if valid).
+
+    An invalid annotation fences no member, because the operator ignores it.
+    """
     if not text.strip():
         return frozenset(), ""
     try:
@@ -133,103 +164,124 @@ def parse_fences(text: str) -> tuple[frozenset[str], str]:
 
 
 def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
-    """The state of the container that runs the server, found by name; without `now` it has no age."""
+    """Parse the state of a pod and of its PostgreSQL container. Without `now`, all ages are None."""
     status = mapping(body.get("status"))
-    entry = _container_status(body, CONTAINER)
-    state = mapping(entry.get("state"))
-    found = next((s for s in ContainerState if s.value in state), ContainerState.MISSING)
-    detail = mapping(state.get(found.value))
-    # without a Ready condition the pod has not been ready since its creation
-    seen = bool(_condition(status, "Ready"))
-    since = _unready_since(status) if seen else mapping(body.get("metadata")).get("creationTimestamp")
-    if _fresh(status):
-        # a clone in the init container may take hours, which are not the server's time to start
-        since = _termination(_container_status(body, BOOTSTRAP_CONTAINER), "state").get("finishedAt") or since
+    container = _container_status(body, CONTAINER)
+    state = mapping(container.get("state"))
+    container_state = _parse_container_state(state)
+    detail = mapping(state.get(container_state.value))
     return PodFacts(
         phase=str(status.get("phase") or "Unknown"),
         terminating="deletionTimestamp" in mapping(body.get("metadata")),
-        container=found,
+        container=container_state,
         reason=str(detail.get("reason") or status.get("reason") or ""),
-        ready=entry.get("ready") is True,
-        restarts=int(entry.get("restartCount") or 0),
+        ready=container.get("ready") is True,
+        restarts=int(container.get("restartCount") or 0),
         age=age_of(mapping(state.get("running")).get("startedAt"), now),
-        unready=age_of(since, now),
-        fresh=_fresh(status),
-        last=_ended(_termination(entry, "lastState")),
-        unplaced=_unplaced(_condition(status, "PodScheduled")),
+        unready=age_of(_server_unready_since(body), now),
+        fresh=_was_never_ready(status),
+        last=_describe_termination(_termination(container, "lastState")),
+        unplaced=_scheduler_message(_condition(status, "PodScheduled")),
     )
 
 
+def _parse_container_state(state: Mapping[str, Any]) -> ContainerState:
+    """Parse a container's ``state``, whose only key names the state: ``{"running": {...}}``."""
+    for candidate in ContainerState:
+        if candidate.value in state:
+            return candidate
+    return ContainerState.MISSING
+
+
+def _server_unready_since(pod: Mapping[str, Any]) -> Any:
+    """Return the timestamp since which the pod's server counts as not ready, or None while it is ready."""
+    status = mapping(pod.get("status"))
+    if not _condition(status, "Ready"):
+        return mapping(pod.get("metadata")).get("creationTimestamp")
+    if _was_never_ready(status):
+        # A clone in the init container may take hours, which do not count as the server's startup time.
+        bootstrap_end = _termination(_container_status(pod, BOOTSTRAP_CONTAINER), "state")
+        if finished_at := bootstrap_end.get("finishedAt"):
+            return finished_at
+    return _unready_since(status)
+
+
 def _container_status(pod: Mapping[str, Any], name: str) -> Mapping[str, Any]:
-    """The status of a container or an init container; empty if the pod has none of that name."""
+    """Return the status of the pod's container or init container `name`, or ``{}`` if there is none."""
+    status = mapping(pod.get("status"))
     for kind in ("containerStatuses", "initContainerStatuses"):
-        for container in mapping(pod.get("status")).get(kind) or ():
-            if mapping(container).get("name") == name:
-                return mapping(container)
+        if container := _find_by(status.get(kind), "name", name):
+            return container
     return {}
 
 
 def _termination(container: Mapping[str, Any], state: str) -> Mapping[str, Any]:
+    """Return how a container terminated, or ``{}`` if it has not. `state` is "state" or "lastState"."""
     return mapping(mapping(container.get(state)).get("terminated"))
 
 
 def _condition(status: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    rows = (mapping(row) for row in status.get("conditions") or ())
-    return next((row for row in rows if row.get("type") == kind), {})
+    """Return the condition of type `kind` in an object's status, or ``{}`` if there is none."""
+    return _find_by(status.get("conditions"), "type", kind)
 
 
-def _unplaced(row: Mapping[str, Any]) -> str:
-    """The message of the scheduler, if it finds no node."""
-    if row.get("status") != "False" or row.get("reason") != "Unschedulable":
+def _scheduler_message(condition: Mapping[str, Any]) -> str:
+    """Return the scheduler's message if a ``PodScheduled`` condition says that no node fits, else ""."""
+    if condition.get("status") != "False" or condition.get("reason") != "Unschedulable":
         return ""
-    return str(row.get("message") or "it is unschedulable")
+    return str(condition.get("message") or "it is unschedulable")
 
 
 def _unready_since(status: Mapping[str, Any]) -> Any:
-    """When the pod stopped being ready, or was created if it never was; None while it is ready."""
-    found = _condition(status, "Ready")
-    return found.get("lastTransitionTime") if found.get("status") == "False" else None
+    """Return when the pod stopped being ready, or when it started if it never was; None while it is ready."""
+    ready = _condition(status, "Ready")
+    return ready.get("lastTransitionTime") if ready.get("status") == "False" else None
 
 
-def _fresh(status: Mapping[str, Any]) -> bool | None:
-    """Whether the pod was never ready: the kubelet reports a new pod as not ready at once."""
+def _was_never_ready(status: Mapping[str, Any]) -> bool | None:
+    """Return whether an unready pod has never been ready; None if it is ready or a timestamp is missing.
+
+    The kubelet reports a new pod as not ready at once, so such a pod has been unready since its start time.
+    """
     try:
-        since = datetime.fromisoformat(str(_unready_since(status)))
-        begun = datetime.fromisoformat(str(status.get("startTime")))
-        return (since - begun).total_seconds() < _FIRST_SECONDS
+        unready_since = datetime.fromisoformat(str(_unready_since(status)))
+        started = datetime.fromisoformat(str(status.get("startTime")))
+        return (unready_since - started).total_seconds() < _FIRST_SECONDS
     except (ValueError, TypeError):
         return None
 
 
-def _ended(last: Mapping[str, Any]) -> str:
-    """Exit status and reason of the previous container; "" if there is none."""
-    if "exitCode" not in last:
+def _describe_termination(termination: Mapping[str, Any]) -> str:
+    """Describe how a container terminated, as in ``exit 137, OOMKilled``; return "" if it has not."""
+    if "exitCode" not in termination:
         return ""
-    reason = str(last.get("reason") or "")
-    return f"exit {last['exitCode']}{f', {reason}' if reason else ''}"
+    description = f"exit {termination['exitCode']}"
+    if reason := termination.get("reason"):
+        description += f", {reason}"
+    return description
 
 
 def name_of(body: Mapping[str, Any]) -> str:
-    """``metadata.name``."""
+    """Return the name of a Kubernetes object, or "" if it has none."""
     return str(mapping(body.get("metadata")).get("name") or "")
 
 
 def uid_of(body: Mapping[str, Any] | None) -> str:
-    """``metadata.uid``; "" without an object."""
+    """Return the UID of a Kubernetes object, or "" if `body` is None."""
     return str(mapping(mapping(body).get("metadata")).get("uid") or "")
 
 
 @dataclass(frozen=True, slots=True)
 class Volumes:
-    """The claims of data volumes by member, and those that were detached from the cluster on purpose.
+    """The data PVCs of a cluster."""
 
-    `seeding` are members whose volume is filled by the operator, now or soon. `identities` are the
-    UIDs: a new volume gets the name of the deleted one.
-    """
-
+    #: the state of each member's PVC
     claims: Mapping[str, ClaimState]
+    #: the names of the PVCs that were detached from the cluster on purpose
     detached: tuple[str, ...]
+    #: the members whose volume the operator is filling, or will fill soon
     seeding: frozenset[str] = frozenset()
+    #: the UID of each member's PVC, because a new PVC gets the name of the deleted PVC
     identities: Mapping[str, str] = field(default_factory=dict)
 
     @property
@@ -239,7 +291,7 @@ class Volumes:
 
 
 def parse_volumes(bodies: list[dict[str, Any]]) -> Volumes:
-    """Parse the claims of data volumes."""
+    """Parse a cluster's data PVCs, and assign each PVC that is not detached to its member."""
     claims: dict[str, ClaimState] = {}
     identities: dict[str, str] = {}
     detached: list[str] = []
@@ -260,33 +312,43 @@ def parse_volumes(bodies: list[dict[str, Any]]) -> Volumes:
 
 
 def is_bootstrapping(pod: Mapping[str, Any]) -> bool:
-    """Whether the pod has the init container that fills volumes, and its server has never started."""
-    declared = mapping(pod.get("spec")).get("initContainers") or ()
-    if not any(mapping(container).get("name") == BOOTSTRAP_CONTAINER for container in declared):
+    """Return whether the pod has the init container that fills volumes, and its server has never started."""
+    init_containers = mapping(pod.get("spec")).get("initContainers")
+    if not _find_by(init_containers, "name", BOOTSTRAP_CONTAINER):
         return False
     server = parse_pod(pod)
-    waits = server.container in {ContainerState.WAITING, ContainerState.MISSING}
-    return waits and not server.restarts and not server.last
+    is_waiting = server.container in {ContainerState.WAITING, ContainerState.MISSING}
+    return is_waiting and not server.restarts and not server.last
 
 
 def failed_join(member: str, pods: Iterable[Mapping[str, Any]]) -> FailedJoin | None:
-    """The last failure of the newest pod that seeds the member; None without one, or after a success."""
-    workers = [pod for pod in pods if _seeding_container(member, pod)]
-    if not workers:
+    """Return the last failure of the newest pod that seeds (fills) the member's volume.
+
+    Return None if there is no such pod, if it has not failed, or if its last attempt succeeded.
+    """
+    seeding_pods = [pod for pod in pods if _seeding_container(member, pod)]
+    if not seeding_pods:
         return None
-    newest = max(workers, key=lambda pod: str(pod["metadata"].get("creationTimestamp")))
-    name = _seeding_container(member, newest)
-    container = _container_status(newest, name)
-    ended = _termination(container, "state") or _termination(container, "lastState")
-    if not ended.get("exitCode"):
+    newest = max(seeding_pods, key=lambda pod: str(pod["metadata"].get("creationTimestamp")))
+    container_name = _seeding_container(member, newest)
+    container = _container_status(newest, container_name)
+    termination = _termination(container, "state") or _termination(container, "lastState")
+    if not termination.get("exitCode"):
         return None
     return FailedJoin(
-        name_of(newest), name, _ended(ended), retrying="running" in mapping(container.get("state"))
+        name_of(newest),
+        container_name,
+        _describe_termination(termination),
+        retrying="running" in mapping(container.get("state")),
     )
 
 
 def _seeding_container(member: str, pod: Mapping[str, Any]) -> str:
-    """The pod's container that seeds the member, or "". A Job's container is named after its role."""
+    """Return the name of the pod's container that seeds (fills) the member's volume, or "" if it has none.
+
+    That is the bootstrap init container of the member's own pod, or the container of an operator's Job, which
+    is named after the Job's role.
+    """
     labels = mapping(mapping(pod.get("metadata")).get("labels"))
     if labels.get(LABEL_INSTANCE) != member:
         return ""
@@ -294,39 +356,45 @@ def _seeding_container(member: str, pod: Mapping[str, Any]) -> str:
 
 
 def seeding_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
-    """What seeds a volume, from the pods of the operator's Jobs or the member's own pod."""
-    body = _job_pod(member, jobs)
-    if body is None:
+    """Describe for the user which pod is seeding (filling) the member's volume, or why none is.
+
+    `jobs` are pods: the pods of the operator's Jobs, or the member's own pod.
+    """
+    pod = _active_seeding_pod(member, jobs)
+    if pod is None:
         return "its operator is seeding it, or will soon (no pod of the Job runs now)"
-    if why := _job_unplaced(body):
-        return f"pod {name_of(body)} is to seed it, and cannot be scheduled: {why}"
-    if is_bootstrapping(body):
+    if why := _why_unschedulable(pod):
+        return f"pod {name_of(pod)} is to seed it, and cannot be scheduled: {why}"
+    if is_bootstrapping(pod):
         return f"its operator is seeding it (init container {BOOTSTRAP_CONTAINER})"
-    return f"its operator is seeding it (pod {name_of(body)} is {_job_phase(body)})"
+    return f"its operator is seeding it (pod {name_of(pod)} is {_pod_phase(pod)})"
 
 
 def unplaced_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
-    """The name of the pod that is to seed a volume, if it cannot be scheduled."""
-    body = _job_pod(member, jobs)
-    return name_of(body) if body is not None and _job_unplaced(body) else ""
+    """Return the name of the pod that should seed the member's volume if it is unschedulable, else ""."""
+    pod = _active_seeding_pod(member, jobs)
+    return name_of(pod) if pod is not None and _why_unschedulable(pod) else ""
 
 
-def _job_pod(member: str, jobs: Iterable[Mapping[str, Any]]) -> Mapping[str, Any] | None:
-    for body in jobs:
-        if _seeding_container(member, body) and _job_phase(body) not in _ENDED:
-            return body
+def _active_seeding_pod(member: str, pods: Iterable[Mapping[str, Any]]) -> Mapping[str, Any] | None:
+    """Return the first pod that seeds (fills) the member's volume and has not ended, or None."""
+    for pod in pods:
+        if _seeding_container(member, pod) and _pod_phase(pod) not in _ENDED_PHASES:
+            return pod
     return None
 
 
-def _job_phase(body: Mapping[str, Any]) -> str:
-    return str(mapping(body.get("status")).get("phase") or "Pending")
+def _pod_phase(pod: Mapping[str, Any]) -> str:
+    return str(mapping(pod.get("status")).get("phase") or "Pending")
 
 
-def _job_unplaced(body: Mapping[str, Any]) -> str:
-    return _unplaced(_condition(mapping(body.get("status")), "PodScheduled"))
+def _why_unschedulable(pod: Mapping[str, Any]) -> str:
+    """Return the scheduler's message if no node fits the pod, else ""."""
+    return _scheduler_message(_condition(mapping(pod.get("status")), "PodScheduled"))
 
 
 def _claim_state(body: Mapping[str, Any], metadata: Mapping[str, Any]) -> ClaimState:
+    """Return the state of a PVC. A deletion overrides its phase, and an unknown phase counts as pending."""
     if "deletionTimestamp" in metadata:
         return ClaimState.TERMINATING
     phase = str(mapping(body.get("status")).get("phase") or "")
@@ -350,12 +418,14 @@ class HelperFacts:
     provisions: Provisions = field(default_factory=Provisions)
 
     def on_volumes(self, cluster: ClusterRef, member: str, name: str, *, read_only: bool = True) -> Helper:
-        """A pod called `name` on the member's volumes of data and WAL, set up like the member's own."""
-        claims = {member: MOUNT} | ({f"{member}-wal": self.wal_mount} if self.wal_volume else {})
+        """Describe a helper pod `name` that mounts the member's data and WAL volumes as its own pod does."""
+        mounts = [Mount(member, MOUNT, read_only=read_only)]
+        if self.wal_volume:
+            mounts.append(Mount(f"{member}-wal", self.wal_mount, read_only=read_only))
         return Helper(
             name=name,
             image=self.image,
-            mounts=tuple(Mount(claim, path, read_only=read_only) for claim, path in claims.items()),
+            mounts=tuple(mounts),
             node=self.node,
             user=self.user,
             group=self.group,
@@ -369,76 +439,96 @@ class HelperFacts:
 
 
 def extensions_of(cluster: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """The extensions in image volumes. What an ImageCatalog says of them is only in the status."""
-    found: dict[str, Mapping[str, Any]] = {}
-    for side, part in (("status", "pgDataImageInfo"), ("spec", "postgresql")):
-        for row in mapping(mapping(cluster.get(side)).get(part)).get("extensions") or ():
-            found[row["name"]] = {**row, **found.get(row["name"], {})}
-    return list(found.values())
+    """Return the Cluster's extensions that come in image volumes, merged from its status and its spec.
+
+    What an ImageCatalog says about an extension is only in the status. If both set a field, the status wins.
+    """
+    reported = mapping(mapping(cluster.get("status")).get("pgDataImageInfo")).get("extensions") or ()
+    declared = mapping(mapping(cluster.get("spec")).get("postgresql")).get("extensions") or ()
+    by_name: dict[str, Mapping[str, Any]] = {}
+    for extension in (*reported, *declared):
+        name = extension["name"]
+        by_name[name] = {**extension, **by_name.get(name, {})}
+    return list(by_name.values())
 
 
-def _provisions(cluster: Mapping[str, Any], pod: Mapping[str, Any]) -> Provisions:
-    """The instance manager adds the libraries of extensions as it starts the server, so no pod shows them."""
-    rows = extensions_of(cluster)
-    found = Provisions.of(pod or _declared_pod(mapping(cluster.get("spec")), rows), CONTAINER)
-    paths = [
-        normpath(f"{EXTENSION_MOUNT}/{row['name']}/{path}")
-        for row in rows
-        for path in row.get("ld_library_path") or ()
+def _provisions(cluster: Mapping[str, Any], pod_spec: Mapping[str, Any]) -> Provisions:
+    """Return the resources, extension images and library path that a helper pod takes over from a member.
+
+    `pod_spec` is empty if no member has a pod. The library paths of extensions always come from the Cluster:
+    the instance manager adds them as it starts the server, so no pod shows them.
+    """
+    extensions = extensions_of(cluster)
+    if not pod_spec:
+        pod_spec = _declared_pod_spec(mapping(cluster.get("spec")), extensions)
+    provisions = Provisions.of(pod_spec, CONTAINER)
+    paths = [provisions.library_path] if provisions.library_path else []
+    for extension in extensions:
+        for path in extension.get("ld_library_path") or ():
+            paths.append(normpath(f"{EXTENSION_MOUNT}/{extension['name']}/{path}"))
+    return replace(provisions, library_path=":".join(paths))
+
+
+def _declared_pod_spec(spec: Mapping[str, Any], extensions: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
+    """Return a pod spec with the resources and extension images that the Cluster's `spec` declares.
+
+    It stands in for the spec of a member's pod when no such pod exists.
+    """
+    mounts = [
+        {"name": extension["name"], "mountPath": f"{EXTENSION_MOUNT}/{extension['name']}"}
+        for extension in extensions
     ]
-    return replace(found, library_path=":".join(filter(None, (found.library_path, *paths))))
-
-
-def _declared_pod(spec: Mapping[str, Any], rows: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
-    """The resources and extension images of a member's pod as the Cluster declares them, if none exists."""
-    mounts = [{"name": row["name"], "mountPath": f"{EXTENSION_MOUNT}/{row['name']}"} for row in rows]
     return {
         "containers": [{"name": CONTAINER, "resources": spec.get("resources"), "volumeMounts": mounts}],
-        "volumes": [{"name": row["name"], "image": row.get("image")} for row in rows],
+        "volumes": [{"name": extension["name"], "image": extension.get("image")} for extension in extensions],
     }
 
 
-def _identity(
-    model: Mapping[str, Any], containers: Sequence[Mapping[str, Any]], field: str, declared: Any
-) -> int | None:
-    """The user or group ID of the server, from its pod: platforms may assign a range per namespace.
+def _run_as_id(pod_spec: Mapping[str, Any], field: str, declared: Any) -> int | None:
+    """Return the server's user or group ID for a helper pod; `field` is "runAsUser" or "runAsGroup".
 
-    If the pod sets none, the platform assigns it, also for our pod.
+    The ID in the member's pod wins over the ID `declared` in the Cluster, because platforms may assign a
+    range per namespace. None means that the pod has a security context but no ID is set anywhere: the
+    platform then assigns the ID, also to the helper pod.
     """
-    own = next((one for one in containers if one.get("name") == CONTAINER), {})
-    contexts = [mapping(one.get("securityContext")) for one in (own, model)]
-    found = next((context[field] for context in contexts if context.get(field) is not None), None)
-    if found is not None:
-        return int(found)
+    container = _find_by(pod_spec.get("containers"), "name", CONTAINER)
+    contexts = [mapping(container.get("securityContext")), mapping(pod_spec.get("securityContext"))]
+    for context in contexts:
+        if context.get(field) is not None:
+            return int(context[field])
     if any(contexts) and declared is None:
         return None
-    return int(declared or _USER)
+    return int(declared or _DEFAULT_ID)
 
 
 def helper_facts(
     cluster: Mapping[str, Any], pod: Mapping[str, Any] | None, others: Mapping[str, Mapping[str, Any]]
 ) -> HelperFacts:
-    """From the member's pod, else another member's, and the Cluster. Raises ValueError if no image is known.
+    """Return the image, identity and placement for a helper pod on a member's volumes.
 
-    The image is the running one: `spec.imageName` is empty when an image catalog is used.
+    They are copied from the member's `pod`; if it is None, from one of the `others` (except the node), or
+    from the Cluster. The running image is preferred, because ``spec.imageName`` is empty when an image
+    catalog is used. Raises ValueError if no image is known.
     """
-    spec, status = mapping(cluster.get("spec")), mapping(cluster.get("status"))
-    model = mapping(mapping(pod or next(iter(others.values()), None)).get("spec"))
-    containers = [mapping(one) for one in model.get("containers") or ()]
-    image = next((str(one.get("image") or "") for one in containers if one.get("name") == CONTAINER), "")
-    image = image or str(status.get("image") or spec.get("imageName") or "")
+    spec = mapping(cluster.get("spec"))
+    status = mapping(cluster.get("status"))
+    model_pod = pod or next(iter(others.values()), None)
+    pod_spec = mapping(mapping(model_pod).get("spec"))
+    container = _find_by(pod_spec.get("containers"), "name", CONTAINER)
+    image = str(container.get("image") or status.get("image") or spec.get("imageName") or "")
     if not image:
         raise ValueError("no image is known that a helper pod could run")
+    pull_secrets = pod_spec.get("imagePullSecrets") or ()
     return HelperFacts(
         image=image,
         node=str(mapping(mapping(pod).get("spec")).get("nodeName") or ""),
-        user=_identity(model, containers, "runAsUser", spec.get("postgresUID")),
-        group=_identity(model, containers, "runAsGroup", spec.get("postgresGID")),
-        fs_group=mapping(model.get("securityContext")).get("fsGroup"),
-        account=str(model.get("serviceAccountName") or ""),
+        user=_run_as_id(pod_spec, "runAsUser", spec.get("postgresUID")),
+        group=_run_as_id(pod_spec, "runAsGroup", spec.get("postgresGID")),
+        fs_group=mapping(pod_spec.get("securityContext")).get("fsGroup"),
+        account=str(pod_spec.get("serviceAccountName") or ""),
         wal_volume=bool(spec.get("walStorage")),
         wal_mount=WAL_MOUNT,
-        pull_secrets=tuple(str(mapping(one).get("name")) for one in model.get("imagePullSecrets") or ()),
-        tolerations=tuple(mapping(one) for one in model.get("tolerations") or ()),
-        provisions=_provisions(cluster, model),
+        pull_secrets=tuple(str(mapping(secret).get("name")) for secret in pull_secrets),
+        tolerations=tuple(mapping(toleration) for toleration in pod_spec.get("tolerations") or ()),
+        provisions=_provisions(cluster, pod_spec),
     )

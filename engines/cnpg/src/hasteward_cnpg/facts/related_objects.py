@@ -49,14 +49,14 @@ class RelatedObjects:
 
 
 def parse_declared(bodies: Iterable[Body], cluster: str) -> tuple[Declared, ...]:
-    """The objects that refer to `cluster`, sorted by name."""
-    found = []
+    """Parse the Poolers, Databases, Publications or Subscriptions that refer to `cluster`, sorted by name."""
+    related = []
     for body in bodies:
         spec = mapping(body.get("spec"))
         if mapping(spec.get("cluster")).get("name") != cluster:
             continue
         target = str(spec.get("name") or "")
-        found.append(
+        related.append(
             Declared(
                 name=name_of(body),
                 target=target,
@@ -64,19 +64,22 @@ def parse_declared(bodies: Iterable[Body], cluster: str) -> tuple[Declared, ...]
                 wanted=spec.get("ensure") != "absent",
             )
         )
-    return tuple(sorted(found, key=lambda item: item.name))
+    return tuple(sorted(related, key=lambda item: item.name))
 
 
 def keepers(body: Body) -> tuple[str, ...]:
-    """The GitOps tools that manage this object, by its labels and annotations."""
+    """Name the Argo CD and Flux objects that manage `body`, and would therefore revert changes to it."""
     metadata = mapping(body.get("metadata"))
-    labels, annotations = mapping(metadata.get("labels")), mapping(metadata.get("annotations"))
-    found = []
-    application = str(annotations.get(_ARGO_ANNOTATION) or "").partition(":")[0] or labels.get(_ARGO_LABEL)
+    labels = mapping(metadata.get("labels"))
+    annotations = mapping(metadata.get("annotations"))
+    managers = []
+    tracking_id = str(annotations.get(_ARGO_ANNOTATION) or "")
+    application = tracking_id.partition(":")[0] or labels.get(_ARGO_LABEL)
     if application:
-        found.append(f"Argo CD application {application}")
+        managers.append(f"Argo CD application {application}")
     for prefix, kind in _FLUX.items():
-        if labels.get(f"{prefix}/name"):
-            space = labels.get(f"{prefix}/namespace")
-            found.append(f"Flux {kind} {f'{space}/' if space else ''}{labels[f'{prefix}/name']}")
-    return tuple(found)
+        if name := labels.get(f"{prefix}/name"):
+            namespace = labels.get(f"{prefix}/namespace")
+            full_name = f"{namespace}/{name}" if namespace else name
+            managers.append(f"Flux {kind} {full_name}")
+    return tuple(managers)

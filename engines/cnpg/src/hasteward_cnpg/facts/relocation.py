@@ -1,9 +1,9 @@
-"""Shell scripts that bring a stopped server over its next checkpoint, with its WAL on another volume.
+"""Shell scripts that move a stopped server's WAL to another volume until it has completed a checkpoint.
 
 POSIX sh; each can safely be repeated. The WAL is copied and compared before the original is removed, and a
 symbolic link replaces it. The link is valid only in the helper pod, so no other server can start meanwhile.
-Their first arguments are the same: data directory, WAL directory, the mount point of the other volume, and
-the run. The scripts from `FREE_BLOCKS` on are for a running server, and have their own arguments.
+The scripts share their first arguments: data directory, WAL directory, mount point of the other volume, and
+run ID. The scripts from `FREE_BLOCKS` on are for a running server, and have their own arguments.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ sync
 )
 #: Recovers the server without starting it for clients, and makes checkpoints, at which PostgreSQL removes the
 #: WAL that nobody needs. $5 wal_keep_size in MB, $6 archive_mode, then SQL statements. The configured limits
-#: for slots must not invalidate one here. A killed attempt leaves a postmaster.pid of a pod that is gone.
+#: must not invalidate a slot here. A killed attempt leaves the postmaster.pid of a pod that is gone.
 RECOVER: Final = (
     _ARGUMENTS
     + r"""
@@ -92,7 +92,7 @@ done
 df -Pk "$d/pg_wal/." | awk 'NR == 2 { print $4 }'
 """
 #: Marks segments as archived, so that PostgreSQL removes them. $1 data directory if PGDATA is not set, $2 the
-#: last of those that have been saved.
+#: last segment that has been saved.
 MARK_SAVED: Final = r"""
 cd "${PGDATA:-$1}/pg_wal/archive_status" || exit
 for f in ????????????????????????.ready; do

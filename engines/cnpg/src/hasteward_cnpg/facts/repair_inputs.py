@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from hasteward import Reading
-from hasteward_cnpg.facts.objects import HelperFacts, mapping
+from hasteward_cnpg.facts.objects import HelperFacts, mapping, name_of
 from hasteward_cnpg.resources import OPERATOR_VERSION, TABLESPACE_MOUNT
 
 _VERSION = re.compile(r"(\d+)\.(\d+)")
@@ -17,7 +17,7 @@ Version = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class FreeSpace:
-    """Free bytes on the volume of the data, and on that of the WAL (often the same)."""
+    """Free bytes on the data volume and on the WAL volume, which are often the same volume."""
 
     data: int
     wal: int
@@ -25,8 +25,10 @@ class FreeSpace:
 
 @dataclass(frozen=True, slots=True)
 class MemberInputs:
-    """The objects of one member. `pod` and `claim` are UIDs, "" if missing; `active` is set if its pod is
-    ready and not being deleted; `helper` is None if no image is known.
+    """What a repair plan needs to know about one member.
+
+    `pod` and `claim` are the UIDs of its pod and PVC, "" if missing. `active` is set if its pod is ready and
+    not being deleted. `helper` is None if no image is known.
     """
 
     pod: str
@@ -38,7 +40,7 @@ class MemberInputs:
 
 @dataclass(frozen=True, slots=True)
 class RepairInputs:
-    """The inputs for a cluster. `version` is the operator's, None if unknown."""
+    """What a repair plan needs to know about a cluster. `version` is the operator's, None if unknown."""
 
     run: str
     members: Mapping[str, MemberInputs]
@@ -48,33 +50,39 @@ class RepairInputs:
     replication_secret: str
 
     def all_others_active(self, name: str) -> bool:
-        """Whether all other pods are ready; otherwise the operator creates none."""
+        """Return whether all members except `name` have a ready pod; otherwise the operator creates no
+        pod.
+        """
         return all(member.active for other, member in self.members.items() if other != name)
 
 
 def parse_repair_inputs(
     run: str, cluster: Mapping[str, Any], members: Mapping[str, MemberInputs]
 ) -> RepairInputs:
-    """The parts of the Cluster that a repair needs, with the operator's default names."""
-    name = str(mapping(cluster.get("metadata")).get("name") or "")
-    held = mapping(mapping(cluster.get("status")).get("certificates"))
-    spaces = mapping(cluster.get("spec")).get("tablespaces") or ()
+    """Return the repair inputs with the Cluster's tablespace directories and TLS Secrets.
+
+    A Secret that the status does not name gets the operator's default name. The operator's version is not in
+    the Cluster object, so it is left unknown.
+    """
+    name = name_of(cluster)
+    certificates = mapping(mapping(cluster.get("status")).get("certificates"))
+    tablespaces = mapping(cluster.get("spec")).get("tablespaces") or ()
     return RepairInputs(
         run=run,
         members=members,
         version=None,
-        tablespaces=tuple(f"{TABLESPACE_MOUNT}/{mapping(row).get('name')}/data" for row in spaces),
-        ca_secret=str(held.get("serverCASecret") or f"{name}-ca"),
-        replication_secret=str(held.get("replicationTLSSecret") or f"{name}-replication"),
+        tablespaces=tuple(f"{TABLESPACE_MOUNT}/{mapping(row).get('name')}/data" for row in tablespaces),
+        ca_secret=str(certificates.get("serverCASecret") or f"{name}-ca"),
+        replication_secret=str(certificates.get("replicationTLSSecret") or f"{name}-replication"),
     )
 
 
 def operator_version(pods: Mapping[str, Mapping[str, Any]]) -> Version | None:
-    """The lowest operator version that created a member's pod; None if unknown."""
-    found = []
-    for body in pods.values():
-        annotations = mapping(mapping(body.get("metadata")).get("annotations"))
+    """Return the lowest operator version (major, minor) that created one of `pods`, or None if unknown."""
+    versions = []
+    for pod in pods.values():
+        annotations = mapping(mapping(pod.get("metadata")).get("annotations"))
         match = _VERSION.match(str(annotations.get(OPERATOR_VERSION) or ""))
         if match:
-            found.append((int(match[1]), int(match[2])))
-    return min(found) if found else None
+            versions.append((int(match[1]), int(match[2])))
+    return min(versions, default=None)

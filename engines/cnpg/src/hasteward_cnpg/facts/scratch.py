@@ -18,8 +18,8 @@ DATA: Final = f"{ROOM}/pgdata"
 RUN: Final = f"{ROOM}/run"
 SPACES: Final = f"{ROOM}/tablespaces"
 #: space beside the files: WAL of the recovery, temporary files, file system overhead
-_SPARE: Final = 1024 * 1024 * 1024
-#: io_method exists since 18; a pod's kernel may refuse io_uring
+_SPARE_BYTES: Final = 1024 * 1024 * 1024
+#: the first major version that has io_method
 _IO_METHOD_SINCE: Final = 18
 #: The copy connects to nothing, accepts no remote connection and runs no external program, whatever the
 #: member's configuration says. Options on the command line override those in files.
@@ -75,10 +75,11 @@ done
 
 @dataclass(frozen=True, slots=True)
 class Captured:
-    """The files of a capture, by its manifest; `end` is None if it is unknown.
+    """What the manifest of a capture says about the captured files.
 
-    `follows` is set if the server was a standby: its WAL must be replayed as such, on the timeline that it
-    had reached, which its control file may not know yet.
+    `timeline` and `end` are where the WAL ends, None if unknown. `follows` is set if the server was a
+    standby: its WAL must be replayed as a standby's, on the timeline that it had reached, which its control
+    file may not know yet.
     """
 
     member: str
@@ -92,9 +93,13 @@ class Captured:
 
 
 def captured(manifest: Manifest) -> Captured:
-    """Parse the catalog written by `hasteward_cnpg.capture`. Raises ValueError if it is invalid."""
+    """Parse the catalog that `hasteward_cnpg.capture` wrote into the manifest of a member's captured files.
+
+    Raises ValueError if the catalog is invalid.
+    """
     catalog = manifest.catalog
-    control, end = mapping(catalog.get("control")), mapping(catalog.get("end"))
+    control = mapping(catalog.get("control"))
+    end = mapping(catalog.get("end"))
     state = str(control.get("state") or "")
     return Captured(
         member=manifest.member,
@@ -104,39 +109,45 @@ def captured(manifest: Manifest) -> Captured:
         follows="recovery" in state and state != "in crash recovery",
         timeline=int(end["timeline"]) if end else None,
         end=Lsn.parse(str(end["lsn"])) if end else None,
-        tablespaces={str(oid): str(place) for oid, place in mapping(catalog.get("tablespaces")).items()},
+        tablespaces={str(oid): str(path) for oid, path in mapping(catalog.get("tablespaces")).items()},
     )
 
 
-def space_for(found: Captured) -> int:
-    """The size of the scratch volume in bytes."""
-    return found.size + found.size // 4 + _SPARE
+def space_for(capture: Captured) -> int:
+    """Return the size in bytes of the scratch volume for a capture.
+
+    The margin is for the WAL of the recovery, temporary files and file system overhead.
+    """
+    return capture.size + capture.size // 4 + _SPARE_BYTES
 
 
-def settings(found: Captured) -> list[str]:
-    """Options for the server's command line."""
-    own: list[tuple[str, str]] = [*ISOLATED]
-    if found.timeline is not None:
-        own.append(("recovery_target_timeline", str(found.timeline)))
-    if found.major >= _IO_METHOD_SINCE:
-        own.append(("io_method", "sync"))
-    return [f"{name}={value}" for name, value in own]
+def settings(capture: Captured) -> list[str]:
+    """Return the ``name=value`` settings with which an isolated scratch server recovers a capture."""
+    options: list[tuple[str, str]] = list(ISOLATED)
+    if capture.timeline is not None:
+        options.append(("recovery_target_timeline", str(capture.timeline)))
+    if capture.major >= _IO_METHOD_SINCE:
+        options.append(("io_method", "sync"))  # a pod's kernel may refuse io_uring
+    return [f"{name}={value}" for name, value in options]
 
 
 def original_location(location: str, tablespaces: Mapping[str, str]) -> str:
-    """The location of a tablespace on the member, given that on the scratch server."""
+    """Translate a tablespace's `location` on the scratch server back to its location on the member.
+
+    `tablespaces` maps OIDs to the original locations. An unknown location is returned unchanged.
+    """
     return tablespaces.get(location.removeprefix(f"{SPACES}/"), location)
 
 
-def extract_plan(cluster: ClusterRef, found: Captured, snapshot: str, image: str, pod: str) -> Plan:
-    """The plan for turning a capture into a dump."""
-    room = human(space_for(found))
-    end = f"to {found.end} on timeline {found.timeline}" if found.end else "to the end of its WAL"
+def extract_plan(cluster: ClusterRef, capture: Captured, snapshot: str, image: str, pod: str) -> Plan:
+    """Return the plan for turning the captured files of a member into a dump, in a scratch pod."""
+    volume_size = human(space_for(capture))
+    end = f"to {capture.end} on timeline {capture.timeline}" if capture.end else "to the end of its WAL"
     return Plan(
-        title=f"make a dump of the files of {found.member} in snapshot {snapshot[:8]}",
+        title=f"make a dump of the files of {capture.member} in snapshot {snapshot[:8]}",
         steps=(
             Step(
-                f"create pod {pod} in {cluster.namespace} from {image}, with a volume of {room}",
+                f"create pod {pod} in {cluster.namespace} from {image}, with a volume of {volume_size}",
                 Reversal.REVERSIBLE,
             ),
             Step(f"unpack the files there and let PostgreSQL recover {end}, without network access"),
@@ -147,9 +158,11 @@ def extract_plan(cluster: ClusterRef, found: Captured, snapshot: str, image: str
     )
 
 
-def recovered(position: Any, found: Captured) -> str:
-    """What the scratch server lacks of the capture; "" if nothing."""
+def recovered(position: Any, capture: Captured) -> str:
+    """Return a message if the scratch server's `position` is short of the end of the captured WAL, else
+    "".
+    """
     reached = Lsn.parse(str(position))
-    if found.end is None or reached >= found.end:
+    if capture.end is None or reached >= capture.end:
         return ""
-    return f"it recovered only to {reached}, but the WAL of {found.member} ended at {found.end}"
+    return f"it recovered only to {reached}, but the WAL of {capture.member} ended at {capture.end}"

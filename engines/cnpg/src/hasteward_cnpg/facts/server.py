@@ -19,7 +19,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.evidence.wal import Archiver
-from hasteward_cnpg.facts.files import segment_start
+from hasteward_cnpg.facts.files import segment_start, segment_timeline
 from hasteward_cnpg.facts.lineage import parse_history
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_sql.postgresql.facts.marks import marked_loading, read_kept
@@ -29,29 +29,35 @@ _CONFIRMING = frozenset({"sync", "quorum"})
 
 
 def _object(value: Any, what: str) -> Mapping[str, Any]:
+    """Return `value` if it is a JSON object; otherwise raise a TypeError that calls it `what`."""
     if not isinstance(value, Mapping):
         raise TypeError(f"{what} is {type(value).__name__}, not an object")
     return value
 
 
 def _rows(document: Mapping[str, Any], key: str) -> list[Mapping[str, Any]]:
+    """Return the list of JSON objects under `key`. Raises TypeError if the value is anything else."""
     rows = document[key]
     if not isinstance(rows, list):
         raise TypeError(f"{key} is {type(rows).__name__}, not a list")
     return [_object(row, key) for row in rows]
 
 
-def _lsn(value: Any) -> Lsn | None:
+def _optional_lsn(value: Any) -> Lsn | None:
     return None if value is None else Lsn.parse(str(value))
 
 
 def _integer(value: Any, what: str) -> int:
+    """Return `value` if it is an integer and not a boolean; otherwise raise a TypeError that calls it
+    `what`.
+    """
     if isinstance(value, bool) or not isinstance(value, int):
         raise TypeError(f"{what} is {value!r}, not a number")
     return value
 
 
 def _boolean(value: Any, what: str) -> bool:
+    """Return `value` if it is a boolean; otherwise raise a TypeError that calls it `what`."""
     if not isinstance(value, bool):
         raise TypeError(f"{what} is {value!r}, neither true nor false")
     return value
@@ -62,27 +68,32 @@ def _text(value: Any) -> str:
 
 
 def parse_server(document: Any) -> ServerFacts:
-    """Parse the document. Raises ValueError if any part of it is invalid."""
+    """Parse a server's JSON answer to the status query. Raises ValueError if any part of it is invalid."""
     try:
-        return _parse(_object(document, "the answer"))
+        return _parse_answer(_object(document, "the answer"))
     except KeyError as error:
         raise ValueError(f"the answer lacks {error.args[0]!r}") from error
     except TypeError as error:
         raise ValueError(str(error)) from error
 
 
-def _parse(body: Mapping[str, Any]) -> ServerFacts:
+def _parse_answer(body: Mapping[str, Any]) -> ServerFacts:
+    """Build the facts of a server from its answer to the status query.
+
+    A primary reports its timeline. A standby's timeline comes from its WAL receiver or, without a receiver,
+    from its files. An invalid answer raises KeyError, TypeError or ValueError.
+    """
     in_recovery = _boolean(body["in_recovery"], "in_recovery")
-    receiver = None if body["receiver"] is None else _receiver(_object(body["receiver"], "receiver"))
-    checkpoint = _integer(body["checkpoint_timeline"], "checkpoint_timeline")
+    receiver = None if body["receiver"] is None else _parse_receiver(_object(body["receiver"], "receiver"))
+    checkpoint_timeline = _integer(body["checkpoint_timeline"], "checkpoint_timeline")
     if not in_recovery:
         timeline = _integer(body["timeline"], "timeline")
     elif receiver is not None and receiver.timeline:
-        timeline = max(receiver.timeline, checkpoint)
+        timeline = max(receiver.timeline, checkpoint_timeline)
     else:
-        control = max(checkpoint, _integer(body["recovery_timeline"], "recovery_timeline"))
-        timeline = _replayed_timeline(control, body)
-    current = _lsn(body["current"])
+        control_timeline = max(checkpoint_timeline, _integer(body["recovery_timeline"], "recovery_timeline"))
+        timeline = _replayed_timeline(control_timeline, body)
+    current = _optional_lsn(body["current"])
     if not in_recovery and current is None:
         raise ValueError("a primary returned no position")
     return ServerFacts(
@@ -91,55 +102,53 @@ def _parse(body: Mapping[str, Any]) -> ServerFacts:
         system_id=str(body["system_id"]),
         in_recovery=in_recovery,
         timeline=timeline,
-        checkpoint_timeline=checkpoint,
+        checkpoint_timeline=checkpoint_timeline,
         current=current,
-        received=_lsn(body["received"]) if in_recovery else None,
-        replayed=_lsn(body["replayed"]) if in_recovery else None,
+        received=_optional_lsn(body["received"]) if in_recovery else None,
+        replayed=_optional_lsn(body["replayed"]) if in_recovery else None,
         last_replay=_text(body["last_replay"]),
         receiver=receiver,
-        standbys=tuple(_standby(row) for row in _rows(body, "standbys")),
-        slots=tuple(_slot(row) for row in _rows(body, "slots")),
+        standbys=tuple(_parse_standby(row) for row in _rows(body, "standbys")),
+        slots=tuple(_parse_slot(row) for row in _rows(body, "slots")),
         ancestors=_ancestors(timeline, body["histories"]),
         segment_bytes=_integer(body["segment_bytes"], "segment_bytes"),
-        databases=tuple(
-            DatabaseSize(
-                str(row["name"]),
-                row["size"],
-                _boolean(row["connectable"], "connectable"),
-                loading=marked_loading(row.get("comment")),
-                undone=_is_undone(row),
-            )
-            for row in _rows(body, "databases")
-        ),
+        databases=tuple(_parse_database(row) for row in _rows(body, "databases")),
         shadowed=_boolean(body["shadowed"], "shadowed"),
         replay_paused=_boolean(body["replay_paused"], "replay_paused"),
         replay_delay=_text(body.get("replay_delay")),
         uptime=None if body.get("uptime") is None else float(body["uptime"]),
-        connections=_connections(body.get("connections")),
-        synchronous=_synchronous(body.get("synchronous"), _rows(body, "standbys")),
-        archiver=_archiver(body.get("archiver")),
+        connections=_parse_connections(body.get("connections")),
+        synchronous=_parse_synchronous(body.get("synchronous"), _rows(body, "standbys")),
+        archiver=_parse_archiver(body.get("archiver")),
     )
 
 
-def _replayed_timeline(control: int, body: Mapping[str, Any]) -> int:
-    """The timeline of a standby without a WAL receiver.
+def _replayed_timeline(control_timeline: int, body: Mapping[str, Any]) -> int:
+    """Return the timeline of a standby that has no WAL receiver.
 
-    pg_control learns of a new timeline only when a page or a restart point is written, which may take
-    minutes. But a standby gets WAL of a later timeline only by following it. A history file alone proves
-    nothing: a standby that is past the fork fetches that too.
+    That is the latest descendant of `control_timeline` whose WAL the standby has and has begun to replay, or
+    else `control_timeline` itself. pg_control learns of a new timeline only when a page or a restart point is
+    written, which may take minutes. But a standby gets WAL of a later timeline only by following it. A
+    history file alone proves nothing: a standby that is past the fork fetches that file too.
     """
-    replayed, size = _lsn(body["replayed"]), _integer(body["segment_bytes"], "segment_bytes")
-    for name in sorted(map(str, body.get("first_segments") or ()), reverse=True):
-        timeline = int(name[:8], 16)
-        forks = _ancestors(timeline, body["histories"]) if timeline > control else None
-        if not forks or replayed is None or control not in {fork.timeline for fork in forks}:
+    replayed = _optional_lsn(body["replayed"])
+    segment_bytes = _integer(body["segment_bytes"], "segment_bytes")
+    first_segments = [str(name) for name in body.get("first_segments") or ()]
+    for segment in sorted(first_segments, reverse=True):
+        timeline = segment_timeline(segment)
+        if timeline <= control_timeline:
             continue
-        if forks[-1].at < replayed and segment_start(name, size) < replayed:
+        forks = _ancestors(timeline, body["histories"])
+        if not forks or replayed is None:
+            continue
+        is_descendant = any(fork.timeline == control_timeline for fork in forks)
+        if is_descendant and forks[-1].at < replayed and segment_start(segment, segment_bytes) < replayed:
             return timeline
-    return control
+    return control_timeline
 
 
-def _archiver(row: Any) -> Archiver | None:
+def _parse_archiver(row: Any) -> Archiver | None:
+    """Parse the state of WAL archiving, if reported. The archiver counts as stalled only while files wait."""
     if row is None:
         return None
     facts = _object(row, "archiver")
@@ -148,7 +157,8 @@ def _archiver(row: Any) -> Archiver | None:
     return Archiver(waiting, _boolean(facts["failing"], "failing"), stalled)
 
 
-def _connections(row: Any) -> Connections | None:
+def _parse_connections(row: Any) -> Connections | None:
+    """Parse the connection limits and usage, if reported. The holder is the role with the most sessions."""
     if row is None:
         return None
     facts = _object(row, "connections")
@@ -163,29 +173,40 @@ def _connections(row: Any) -> Connections | None:
     )
 
 
-def _synchronous(row: Any, standbys: list[Mapping[str, Any]]) -> Synchronous | None:
+def _parse_synchronous(row: Any, standbys: list[Mapping[str, Any]]) -> Synchronous | None:
+    """Parse the state of synchronous replication, if reported, and count the standbys that confirm
+    commits.
+    """
     if row is None:
         return None
     facts = _object(row, "synchronous")
-    counted = [one for one in standbys if one["sync_state"] in _CONFIRMING and one["state"] == "streaming"]
+    confirming = [
+        standby
+        for standby in standbys
+        if standby["sync_state"] in _CONFIRMING and standby["state"] == "streaming"
+    ]
     return Synchronous(
         names=_text(facts["names"]),
         commit=_text(facts["commit"]),
-        confirming=len(counted),
+        confirming=len(confirming),
         waiting=_integer(facts["waiting"], "waiting sessions"),
         longest=float(facts["longest"] or 0),
     )
 
 
 def _ancestors(timeline: int, histories: Any) -> tuple[Fork, ...] | None:
-    """The history of `timeline` from its own file only; timeline 1 has none."""
+    """Return the forks that lead to `timeline`, or None if its history file is missing.
+
+    Only the timeline's own file is used, as each file repeats the older lines. Timeline 1 has no ancestors.
+    """
     if timeline == 1:
         return ()
     text = _object(histories, "histories").get(str(timeline))
     return None if text is None else parse_history(str(text))
 
 
-def _receiver(row: Mapping[str, Any]) -> Receiver:
+def _parse_receiver(row: Mapping[str, Any]) -> Receiver:
+    """Parse a standby's row of ``pg_stat_wal_receiver``."""
     timeline = row["timeline"]
     return Receiver(
         _text(row["status"]),
@@ -194,31 +215,46 @@ def _receiver(row: Mapping[str, Any]) -> Receiver:
     )
 
 
-def _standby(row: Mapping[str, Any]) -> Standby:
-    sent, replayed = _lsn(row["sent"]), _lsn(row["replayed"])
+def _parse_standby(row: Mapping[str, Any]) -> Standby:
+    """Parse a row of ``pg_stat_replication``. The lag is the WAL that was sent but not yet replayed."""
+    sent = _optional_lsn(row["sent"])
+    replayed = _optional_lsn(row["replayed"])
     return Standby(
         name=_text(row["name"]),
         state=_text(row["state"]),
         sync_state=_text(row["sync_state"]),
         sent=sent,
-        written=_lsn(row["written"]),
-        flushed=_lsn(row["flushed"]),
+        written=_optional_lsn(row["written"]),
+        flushed=_optional_lsn(row["flushed"]),
         replayed=replayed,
         lag_bytes=None if sent is None or replayed is None else max(0, sent - replayed),
     )
 
 
+def _parse_database(row: Mapping[str, Any]) -> DatabaseSize:
+    """Parse a database's name and size, and the marks that a restore has left on it."""
+    return DatabaseSize(
+        str(row["name"]),
+        row["size"],
+        _boolean(row["connectable"], "connectable"),
+        loading=marked_loading(row.get("comment")),
+        undone=_is_undone(row),
+    )
+
+
 def _is_undone(row: Mapping[str, Any]) -> bool:
+    """Return whether a database is marked as having been set aside by the undo of a restore."""
     kept = read_kept(str(row["name"]), row.get("kept"))
     return kept is not None and kept.swap.undo
 
 
-def _slot(row: Mapping[str, Any]) -> Slot:
+def _parse_slot(row: Mapping[str, Any]) -> Slot:
+    """Parse a row of ``pg_replication_slots``."""
     return Slot(
         name=_text(row["name"]),
         kind=_text(row["kind"]),
         active=_boolean(row["active"], "active"),
-        restart=_lsn(row["restart"]),
+        restart=_optional_lsn(row["restart"]),
         database=_text(row["database"]),
         wal_status=_text(row["wal_status"]),
         allowance=None if row.get("allowance") is None else _integer(row["allowance"], "safe_wal_size"),
@@ -226,26 +262,36 @@ def _slot(row: Mapping[str, Any]) -> Slot:
 
 
 def streams_damaged(member: MemberEvidence, primary: ServerFacts) -> bool:
-    """Whether the member refuses logins for good, and the primary says that it streams to it.
+    """Return whether damaged files make the member refuse logins, although the primary streams WAL to it.
 
-    A member of a replica cluster may connect under the same name, but does not use the member's slot.
+    A member of a replica cluster may connect under the same name, but does not use this member's slot. So the
+    primary's report does not count if that slot is inactive.
     """
-    unused = any(slot.name.endswith(slot_name(member.name, "")) and not slot.active for slot in primary.slots)
-    states = [row.state for row in primary.standbys if row.name == member.name]
-    return Trouble.NO_LOGIN in member.troubles and states == ["streaming"] and not unused
+    slot_suffix = slot_name(member.name, prefix="")
+    has_inactive_slot = any(slot.name.endswith(slot_suffix) and not slot.active for slot in primary.slots)
+    states = [standby.state for standby in primary.standbys if standby.name == member.name]
+    return Trouble.NO_LOGIN in member.troubles and states == ["streaming"] and not has_inactive_slot
 
 
 def commits_need(primary: ServerFacts, member: str) -> bool:
-    """Whether commits that are confirmed now would wait if the member stopped."""
-    able = [row.name for row in primary.standbys if row.state == "streaming" and row.sync_state != "async"]
-    now = primary.synchronous
-    if now is None or now.lacking or member not in able:
+    """Return whether stopping `member` would block commits, for lack of synchronous standbys.
+
+    The result is False if commits are blocked already.
+    """
+    able_to_confirm = [
+        standby.name
+        for standby in primary.standbys
+        if standby.state == "streaming" and standby.sync_state != "async"
+    ]
+    synchronous = primary.synchronous
+    if synchronous is None or synchronous.lacking or member not in able_to_confirm:
         return False
-    return replace(now, confirming=len(able) - 1).lacking > 0
+    without_member = replace(synchronous, confirming=len(able_to_confirm) - 1)
+    return without_member.lacking > 0
 
 
 def not_following(server: ServerFacts, primary: ServerFacts) -> str:
-    """Why a running standby does not stream from the primary's timeline; "" if it does."""
+    """Return why a running standby does not stream the primary's timeline, or "" if it does."""
     receiver = server.receiver
     if receiver is None:
         return "it has no WAL receiver"

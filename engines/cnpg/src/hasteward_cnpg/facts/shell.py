@@ -39,7 +39,7 @@ finish() {
 #: prints system identifier, timeline, position and database of the server at the other end
 IDENTIFY: Final = r"""psql -X -A -t -q -w -d "$1 replication=true" -c IDENTIFY_SYSTEM"""
 
-#: $5 is the connection string of the primary
+#: Clones the primary into new directories beside the member's data. $5 is the primary's connection string.
 CLONE: Final = (
     _ARGUMENTS
     + _FINISH
@@ -73,7 +73,7 @@ for x in ${w:+"$w"} "$@"; do rm -rf "$x.hasteward-new-$s"; done
 BROKEN: Final = 9
 #: exit status: pg_rewind failed
 FAILED: Final = 8
-#: $5 is the connection string of the primary
+#: Rewinds the member's data, which then becomes the new directory. $5 is the primary's connection string.
 REWIND: Final = (
     _ARGUMENTS
     + _FINISH
@@ -92,8 +92,8 @@ mv "$r" "$n"
 sync
 """
 )
-#: $5 number of history files, then each name and text: a standby that finds the new timeline in its own files
-#: does not follow an older one that it finds in the archive
+#: Writes history files into the new directory: a standby that finds the new timeline in its own files does
+#: not follow an older timeline from the archive. $5 is the number of files; each name and text follows.
 HISTORIES: Final = (
     _ARGUMENTS
     + r"""
@@ -115,7 +115,7 @@ rm -rf "$d" "$d.hasteward-rewind-$s" "$n"
 for x in ${w:+"$w"} "$@"; do rm -rf "$x" "$x.hasteward-new-$s"; done
 """
 )
-#: $5 is "keep" or "drop", for the replaced data
+#: Gives the new directories their real names. $5 is "keep" or "drop", for the replaced data
 ADOPT: Final = (
     _ARGUMENTS
     + r"""
@@ -167,12 +167,15 @@ END_MANAGER: Final = r"""read -r n </proc/1/comm && [ "$n" = manager ] && kill 1
 
 
 def script(text: str, *arguments: str) -> list[str]:
-    """The command that runs a script with a fixed locale."""
+    """Return the command that runs the shell script `text` with `arguments`, in the C locale and in UTC."""
     return ["env", "LC_ALL=C", "TZ=UTC", "sh", "-c", text, "sh", *arguments]
 
 
 def parse_sections(text: str, *, strip: bool = True) -> dict[str, list[str]]:
-    """The lines of a script's output by section; lines that start with ``@@`` are their names."""
+    """Split a script's output into the lines of each section. A line ``@@name`` starts the section "name".
+
+    Lines before the first section are dropped. With `strip`, whitespace around each line is removed.
+    """
     sections: dict[str, list[str]] = {}
     current: list[str] = []
     for line in text.splitlines():

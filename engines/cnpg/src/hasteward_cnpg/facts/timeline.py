@@ -16,7 +16,7 @@ from hasteward_cnpg.evidence import Fork, Position
 from hasteward_cnpg.facts.scratch import ISOLATED, START_SERVER
 
 #: these settings are the member's own: its data must be durable, and the new timeline must reach the archive
-_OWN: Final = frozenset({"fsync", "archive_mode"})
+_NOT_OVERRIDDEN: Final = frozenset({"fsync", "archive_mode"})
 #: stops a server that an interrupted attempt left on $d; a process ID of another pod says nothing
 _STOP: Final = r"""
 stop() {
@@ -27,6 +27,7 @@ stop() {
   rm -f "$d/postmaster.pid"
 }
 """
+#: Recovers the member and starts the new timeline.
 #: $1 data directory, $2 run directory, $3 timeline, $4 number of history files, then each name and text, then
 #: the settings; prints the last checkpoint
 BRANCH: Final = (
@@ -87,7 +88,7 @@ sync
 )
 #: $1 a file in the WAL directory of a running member
 READ_WAL_FILE: Final = r"""cat "${PGDATA:-/var/lib/postgresql/data/pgdata}/pg_wal/$1" """
-#: $1 restore_command, $2 the first timeline; prints the first one whose history file it does not fetch
+#: $1 restore_command, $2 the first timeline; prints the first timeline without a history file in the archive
 PROBE: Final = r"""
 c=$1 t=$2 p=${TMPDIR:-/tmp}/hasteward.history
 while [ -n "$c" ]; do
@@ -110,33 +111,39 @@ class NextTimeline:
 
 
 def history_name(timeline: int) -> str:
-    """The name of a timeline's history file."""
+    """Return the name of a timeline's history file."""
     return f"{timeline:08X}.history"
 
 
 def settings(timeline: int) -> list[str]:
-    """Options for the server that starts a new timeline at the end of `timeline`."""
-    own = [(name, value) for name, value in ISOLATED if name not in _OWN]
-    own.append(("recovery_target_timeline", str(timeline)))
-    return [f"{name}={value}" for name, value in own]
+    """Return the ``name=value`` settings for an isolated server that recovers to the end of `timeline`.
+
+    The server then starts a new timeline. It keeps the member's fsync and archive_mode, because its data must
+    be durable and the new timeline must reach the archive.
+    """
+    options = [(name, value) for name, value in ISOLATED if name not in _NOT_OVERRIDDEN]
+    options.append(("recovery_target_timeline", str(timeline)))
+    return [f"{name}={value}" for name, value in options]
 
 
 def history_files(positions: Iterable[Position], below: int) -> dict[str, str]:
-    """A history file for every timeline below a new one, by name.
+    """Return the name and text of a history file for every timeline from 2 up to, but excluding, `below`.
 
-    A standby requests them all from its primary. Where no member has been on a timeline, only the existence
-    of its file matters.
+    A standby requests all these files from its primary. Their texts are rebuilt from the members'
+    `positions`. A timeline that no member has been on gets a placeholder, because only the existence of its
+    file matters.
     """
-    found: dict[str, str] = {}
+    texts: dict[int, str] = {}
     for position in positions:
-        lines = position.ancestors
-        numbers = [*(fork.timeline for fork in lines[1:]), position.timeline]
-        for count, number in enumerate(numbers, start=1):
-            if lines:
-                found.setdefault(history_name(number), _history(lines[:count]))
-    known = {history_name(number): "# no member was on this timeline\n" for number in range(2, below)}
-    return {name: found.get(name, text) for name, text in known.items()}
+        forks = position.ancestors
+        timelines = [fork.timeline for fork in forks] + [position.timeline]
+        # The history of each timeline on the member's path consists of the forks before it.
+        for index in range(1, len(timelines)):
+            texts.setdefault(timelines[index], _format_history(forks[:index]))
+    placeholder = "# no member was on this timeline\n"
+    return {history_name(timeline): texts.get(timeline, placeholder) for timeline in range(2, below)}
 
 
-def _history(lines: tuple[Fork, ...]) -> str:
-    return "".join(f"{fork.timeline}\t{fork.at}\tno recovery target specified\n\n" for fork in lines)
+def _format_history(forks: tuple[Fork, ...]) -> str:
+    """Return the text of a timeline history file with these forks, as PostgreSQL writes it."""
+    return "".join(f"{fork.timeline}\t{fork.at}\tno recovery target specified\n\n" for fork in forks)
