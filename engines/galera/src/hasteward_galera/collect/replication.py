@@ -42,30 +42,38 @@ _GRACE_SECONDS = 3.0
 def collect_replication(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts
 ) -> ReplicationEvidence:
-    """The evidence for triage. What may have been a matter of a moment is read again."""
+    """Collect the evidence for the triage of a MariaDB without Galera.
+
+    So that a passing state is not reported as a fault, the members are read again if a replica is connecting
+    or lagging (after a short wait), and if the primary has changed in the meantime.
+    """
     secret = password(context, cluster, facts)
-    evidence = _read(context, cluster, facts, secret)
-    if any(state_of(evidence, one).fault in {Fault.CONNECTING, Fault.LAGGING} for one in evidence.members):
+    evidence = _read_evidence(context, cluster, facts, secret)
+    transient_faults = {Fault.CONNECTING, Fault.LAGGING}
+    if any(state_of(evidence, member).fault in transient_faults for member in evidence.members):
         context.clock.sleep(_GRACE_SECONDS)
-        evidence = _read(context, cluster, facts, secret)
-    now = read_cluster(context, cluster)  # a switchover may have begun, or ended
-    return (
-        replace(evidence, cluster=now)
-        if now.primary == facts.primary
-        else _read(context, cluster, now, secret)
-    )
+        evidence = _read_evidence(context, cluster, facts, secret)
+    latest_facts = read_cluster(context, cluster)  # a switchover may have begun, or ended
+    if latest_facts.primary != facts.primary:
+        return _read_evidence(context, cluster, latest_facts, secret)
+    return replace(evidence, cluster=latest_facts)
 
 
-def _read(
+def _read_evidence(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, secret: Reading[str]
 ) -> ReplicationEvidence:
-    pods, argv = read_pods(context, cluster, _members(cluster, facts)), query_argv(DATA, CONFIG, QUERY)
+    """Read every member's pod, replication state and volume once.
+
+    The start of the primary's binary logs is read too, if the analysis needs it.
+    """
+    pods = read_pods(context, cluster, _member_names(cluster, facts))
+    argv = query_argv(DATA, CONFIG, QUERY)
     alive = [name for name, pod in pods.items() if _may_run(pod)]
     answers = ask(context, cluster, [name for name in alive if name != facts.primary], secret, argv)
     # the primary is read last, so that no other server is ahead only because it was read later
     answers |= ask(context, cluster, [name for name in alive if name == facts.primary], secret, argv)
     stopped = Unread("its server does not run")
-    members = (_member(name, pod, answers.get(name, stopped)) for name, pod in pods.items())
+    members = (_parse_member(name, pod, answers.get(name, stopped)) for name, pod in pods.items())
     evidence = ReplicationEvidence(facts, tuple(members))
     if not needs_binlog_start(evidence):
         return evidence
@@ -75,6 +83,7 @@ def _read(
 def _read_binlog_start(
     context: EngineContext, cluster: ClusterRef, member: str, secret: Reading[str]
 ) -> Reading[BinlogStart]:
+    """Ask a member at which GTIDs its binary logs begin."""
     answers = ask(context, cluster, [member], secret, binlog_start_argv())[member]
     if not isinstance(answers, Known):
         return answers
@@ -82,10 +91,19 @@ def _read_binlog_start(
 
 
 def _may_run(pod: Reading[PodFacts]) -> bool:
-    return pod.value.running if isinstance(pod, Known) else isinstance(pod, Unread)
+    """Return whether the pod's server may be running: its container runs, or the pod could not be read."""
+    if isinstance(pod, Known):
+        return pod.value.running
+    return isinstance(pod, Unread)
 
 
-def _member(name: str, pod: Reading[PodFacts], answers: Reading[Mapping[str, Answer]]) -> ReplicationMember:
+def _parse_member(
+    name: str, pod: Reading[PodFacts], answers: Reading[Mapping[str, Answer]]
+) -> ReplicationMember:
+    """Build a member's evidence from the answers of the status script.
+
+    Without answers, the reason why they are missing stands for both the server and the volume.
+    """
     ordinal = int(name.rpartition("-")[2])
     if not isinstance(answers, Known):
         return ReplicationMember(name, ordinal, pod, answers, answers)
@@ -98,44 +116,57 @@ def _member(name: str, pod: Reading[PodFacts], answers: Reading[Mapping[str, Ans
 def on_primary(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, *, writes: bool
 ) -> tuple[EngineContext, mysql.Server]:
-    """The primary's server, and a context whose `check_lease` also refuses once it is no longer the primary:
-    root can write to a read-only replica, which would then differ from the others.
+    """Connect to the primary as root, and return the context to work with and the server.
+
+    With replication, the context's `check_lease` also raises once the member is no longer the primary: root
+    can write to a read-only replica, which would then differ from the other members. `writes` says whether
+    the caller will write, and selects the notes about the replicas that the user gets.
     """
-    name, secret = named_primary(cluster, facts), require_password(context, cluster, facts)
+    name = named_primary(cluster, facts)
+    secret = require_password(context, cluster, facts)
 
-    def check() -> None:
+    def check_lease_and_primary() -> None:
         context.check_lease()
-        if (now := named_primary(cluster, read_cluster(context, cluster))) != name:
-            raise no_primary(cluster, f"{now} has replaced {name} as the primary")
+        current_primary = named_primary(cluster, read_cluster(context, cluster))
+        if current_primary != name:
+            raise no_primary(cluster, f"{current_primary} has replaced {name} as the primary")
 
-    evidence, guarded = _read(context, cluster, facts, Known(secret, "the Secret")), context
-    require_login(cluster, facts, [one for one in evidence.members if one.name == name])
+    evidence = _read_evidence(context, cluster, facts, Known(secret, "the Secret"))
+    require_login(cluster, facts, [member for member in evidence.members if member.name == name])
+    guarded_context = context
     if facts.replication:
         confirm_primary(cluster, evidence)
-        guarded = replace(noted(context, notes(evidence, writes=writes)), check_lease=check)
-    return guarded, mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
+        with_notes = noted(context, notes(evidence, writes=writes))
+        guarded_context = replace(with_notes, check_lease=check_lease_and_primary)
+    return guarded_context, mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
 
 
 def on_member(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, ordinal: int) -> mysql.Server:
-    """The server of the member that the user has named, whatever its role is."""
-    name, members = f"{cluster.name}-{ordinal}", _members(cluster, facts)
+    """Connect as root to the member that the user has chosen, whatever its role is.
+
+    If its replication has a fault, report as a gap that a dump of this member may lack recent data.
+    """
+    name = f"{cluster.name}-{ordinal}"
+    members = _member_names(cluster, facts)
     if name not in members:
         raise InvalidInput(f"there is no member {ordinal}, only {', '.join(members)}", code="member.unknown")
     secret = require_password(context, cluster, facts)
     if facts.replication:
-        evidence = _read(context, cluster, facts, Known(secret, "the Secret"))
-        require_login(cluster, facts, [evidence.members[ordinal]])
-        if (state := state_of(evidence, evidence.members[ordinal])).fault:
+        evidence = _read_evidence(context, cluster, facts, Known(secret, "the Secret"))
+        member = evidence.members[ordinal]
+        require_login(cluster, facts, [member])
+        state = state_of(evidence, member)
+        if state.fault:
             text = f"{name} may lack recent data: it {state.text}"
             context.reporter.emit(Gap("dump.behind", text, hint="back up the primary: omit -i"))
     return mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
 
 
 def other_members(cluster: ClusterRef, facts: ClusterFacts, server: mysql.Server) -> list[mysql.Server]:
-    """The servers that follow `server`, with its login. They have not been asked yet."""
-    pods = (pod_of(cluster, name) for name in _members(cluster, facts))
+    """Return a server for each other member, with the same login as `server`, without contacting them."""
+    pods = (pod_of(cluster, name) for name in _member_names(cluster, facts))
     return [replace(server, place=pod) for pod in pods if pod != server.place]
 
 
-def _members(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
+def _member_names(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
     return [f"{cluster.name}-{number}" for number in range(facts.replicas)]

@@ -22,7 +22,7 @@ SELECT 'event' AS kind, HEX(db), HEX(name), HEX(definer), HEX(character_set_clie
 class ScheduledEvent:
     """An event on one server. `status` is ENABLED, DISABLED or SLAVESIDE_DISABLED.
 
-    `definer` is ``user@host`` or ``role@``. `charset` and `collation` are those in which its body is read.
+    `definer` is ``user@host`` or ``role@``. `charset` and `collation` say how its body is interpreted.
     """
 
     schema: str
@@ -43,11 +43,15 @@ class ServerEvents:
 
 
 def parse_events(answer: Answer) -> ServerEvents:
-    """Parse the answer to `EVENTS_QUERY`. Raises ValueError if the answer is incomplete."""
+    """Parse a server's scheduler state and scheduled events from its answer to `EVENTS_QUERY`.
+
+    Events in hasteward's own schemas are left out. Raises ValueError if the answer is incomplete.
+    """
     if answer.exit_status != 0:
         raise ValueError(f"the client exited with {answer.exit_status}")
     rows = [line.split("\t") for line in answer.text.split("\n")]
-    ((_, scheduler, replica_threads),) = (row for row in rows if row[0] == "server")
+    (server_row,) = (row for row in rows if row[0] == "server")
+    _, scheduler, replica_threads = server_row
     events = [_parse_event(row) for row in rows if row[0] == "event"]
     return ServerEvents(
         scheduler=scheduler,
@@ -57,5 +61,6 @@ def parse_events(answer: Answer) -> ServerEvents:
 
 
 def _parse_event(row: list[str]) -> ScheduledEvent:
+    """Parse a row of `EVENTS_QUERY`: the word "event", five hex-encoded columns, and the status."""
     schema, name, definer, charset, collation = (bytes.fromhex(column).decode() for column in row[1:-1])
     return ScheduledEvent(schema, name, definer, charset, collation, status=row[-1])

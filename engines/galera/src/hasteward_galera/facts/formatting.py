@@ -10,5 +10,5 @@ __all__ = ["counted", "human", "listed", "size_of"]
 
 
 def listed(names: Iterable[str]) -> str:
-    """``a, b`` in order; ``nobody`` for an empty list."""
+    """Return the names sorted and separated by commas, or "nobody" if there are none."""
     return ", ".join(sorted(names)) or "nobody"

@@ -24,17 +24,17 @@ RECOVERY_SCRATCH = Scratch(SCRATCH, RECOVERY_KIB * 1024)
 
 
 def data_folder(facts: ClusterFacts) -> str:
-    """The data directory in a helper pod."""
+    """Return the path of a member's data directory in a helper pod."""
     return f"{MOUNT}/{SHARED_FOLDER}" if facts.shared_volume else MOUNT
 
 
 def config_folder(facts: ClusterFacts) -> str:
-    """The configuration directory in a helper pod that mounts `volumes`."""
+    """Return the path of a member's configuration directory in a helper pod that mounts all its volumes."""
     return f"{MOUNT}/{SHARED_CONFIG}" if facts.shared_volume else CONFIG_MOUNT
 
 
 def volumes(facts: ClusterFacts, member: str) -> tuple[Mount, ...]:
-    """A member's volumes, to write to."""
+    """Return writable mounts of a member's data PVC and, if it is separate, its configuration PVC."""
     data = Mount(claim_of(member), MOUNT, read_only=False)
     if facts.shared_volume:
         return (data,)
@@ -50,14 +50,18 @@ def helper_on(
     name: str,
     **more: Any,
 ) -> Helper:
-    """A helper pod on some of a member's volumes: on its node, and as the user of its server."""
+    """Describe a helper pod that mounts a member's volumes, on the member's node and as its server's user.
+
+    Settings are copied from the member's pod, or else from the StatefulSet's template. If the pod of a
+    recovery Job has the volume, the helper goes to that pod's node. `more` are further fields of `Helper`.
+    """
     pod = member.pod.value if isinstance(member.pod, Known) else facts.template
-    beside = member.job.pod if member.job is not None else pod
+    volume_user = member.job.pod if member.job is not None else pod
     return Helper(
         name=name,
         image=facts.image,
         mounts=mounts,
-        node=beside.node if beside is not None else "",
+        node=volume_user.node if volume_user is not None else "",
         user=pod.user if pod is not None else USER,
         group=pod.group if pod is not None else USER,
         account=pod.account if pod is not None else "",
@@ -70,17 +74,21 @@ def helper_on(
 
 
 def reader(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence, run: str) -> Helper:
-    """The helper pod that reads the files and the position of a member."""
-    mounts, name = (Mount(claim_of(member.name), MOUNT),), f"hasteward-{member.name}-{run}"
+    """Describe the helper pod that reads a member's files, with a scratch volume to recover its position."""
+    mounts = (Mount(claim_of(member.name), MOUNT),)
+    name = f"hasteward-{member.name}-{run}"
     return helper_on(cluster, facts, member, mounts, name=name, scratch=(RECOVERY_SCRATCH,))
 
 
 def writer(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence, run: str, **more: Any) -> Helper:
-    """The helper pod that changes the files of a member."""
+    """Describe the helper pod that changes a member's files. `more` are further fields of `Helper`."""
     name = f"hasteward-heal-{member.name}-{run}"
     return helper_on(cluster, facts, member, volumes(facts, member.name), name=name, **more)
 
 
 def as_argument(cluster: ClusterRef, helper: Helper, run: str) -> str:
-    """The pod as the argument `MANIFEST` of a step, which is tried before the first change."""
+    """Return the helper pod's manifest as JSON, for the `MANIFEST` argument of a repair step.
+
+    A manifest in that argument is tried out before the repair makes its first change.
+    """
     return json.dumps(manifest(cluster.namespace, helper, run))

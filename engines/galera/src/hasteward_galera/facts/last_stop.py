@@ -43,15 +43,21 @@ _JOINED = "WSREP: New COMPONENT: primary = yes"
 
 # The records of an InnoDB page are a linked list from "infimum" to "supremum". Each has a header of five
 # bytes, which begins with flags and ends with the distance to the next record.
-_INFIMUM, _SUPREMUM, _HEADER_BYTES, _DELETED = 99, 112, 5, 0x20
+_INFIMUM_OFFSET = 99
+_SUPREMUM_OFFSET = 112
+_HEADER_BYTES = 5
+_DELETED_FLAG = 0x20
 #: node_uuid, InnoDB's transaction id and roll pointer, cluster_uuid, node_name
-_ROW = re.compile(rf"({_UUID}).{{13}}({_UUID})([ -~]{{32}})".encode(), re.DOTALL)
+_MEMBER_ROW = re.compile(rf"({_UUID}).{{13}}({_UUID})([ -~]{{32}})".encode(), re.DOTALL)
 #: cluster_uuid, transaction id and roll pointer, view_id, view_seqno (InnoDB inverts its sign bit)
 _VIEW_ROW = re.compile(rf"({_UUID}).{{13}}.{{8}}\x80(.{{7}})".encode(), re.DOTALL)
 
 
 def parse_last_stop(log: str) -> LastStop | None:
-    """Parse the logs of one or more consecutive starts of a server. None if they contain no start."""
+    """Return where a server last stopped, from the log of one or more consecutive starts since then.
+
+    Return None if the log contains no start.
+    """
     stop = None
     for start in log.split(_START)[1:]:
         stop = _parse_start(start, stop)
@@ -59,20 +65,31 @@ def parse_last_stop(log: str) -> LastStop | None:
 
 
 def _parse_start(log: str, before: LastStop | None) -> LastStop | None:
+    """Return where the server had stopped according to the log of one start, or None if it is unreadable.
+
+    `log` begins with the saved state, ``UUID:353, safe_to_bootstrap: 1``. If that has no position (seqno -1),
+    the position comes from the previous start (`before`) or, after a clean shutdown, from Galera's cache.
+    """
     saved = _SAVED_STATE.match(log)
     if saved is None:
         return None
-    uuid = saved[1]
-    stopped_at = position(uuid, int(saved[2]))
-    if stopped_at is None and before is not None and before.uuid == uuid and not before.joined:
-        # The server before has only waited, so the data is still where that server found it.
-        stopped_at = before.position
-    elif stopped_at is None and _NO_CRASH in log:
-        stopped_at = _end_of_cache(log, uuid)
-    return LastStop(uuid, stopped_at, safe=saved[3] == "1", joined=_JOINED in log)
+    uuid, seqno, safe_to_bootstrap = saved.groups()
+    stopped_at = position(uuid, int(seqno))
+    if stopped_at is None:
+        if before is not None and before.uuid == uuid and not before.joined:
+            # The previous server only waited, so the data is still where that server found it.
+            stopped_at = before.position
+        elif _NO_CRASH in log:
+            stopped_at = _end_of_cache(log, uuid)
+    return LastStop(uuid, stopped_at, safe=safe_to_bootstrap == "1", joined=_JOINED in log)
 
 
 def _end_of_cache(log: str, uuid: str) -> Position | None:
+    """Return the last position in Galera's write-set cache, as a starting server logs it.
+
+    After a clean shutdown, that is where the server stopped. Return None if the log does not show it, or if
+    the cache belongs to another history than `uuid`.
+    """
     end = _CACHE_END.search(log)
     if end is None or f"UUID: {uuid}, offset" not in log:
         return None
@@ -80,7 +97,11 @@ def _end_of_cache(log: str, uuid: str) -> Position | None:
 
 
 def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastStop:
-    """Add the output of `WAITING_FILES`. Raises ValueError if ``grastate.dat`` could not be read."""
+    """Return `stop` with the current safe_to_bootstrap flag and, if it is reliable, the last stored view.
+
+    `answers` is the output of `WAITING_FILES`, from a server that waits for a Primary component. Raises
+    ValueError if ``grastate.dat`` could not be read.
+    """
     # The operator reads the file, in which a person may have set the flag since the server started.
     grastate = parse_grastate(answers["grastate"].text)
     view = parse_members_page(base64.b64decode(answers["members"].text))
@@ -94,7 +115,10 @@ def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastSto
 
 
 def parse_view_seqno(page: bytes, uuid: str) -> int | None:
-    """Return the seqno at which the last component was formed, from ``mysql.wsrep_cluster``, or None."""
+    """Return the seqno at which the last component formed, from an InnoDB page of ``mysql.wsrep_cluster``.
+
+    Return None if the page has an unknown format or no row for the cluster `uuid`.
+    """
     try:
         seqnos = {row[1].decode(): int.from_bytes(row[2]) for row in _rows(page, _VIEW_ROW)}
     except ValueError:
@@ -103,35 +127,46 @@ def parse_view_seqno(page: bytes, uuid: str) -> int | None:
 
 
 def parse_members_page(page: bytes) -> View | None:
-    """Return the view in ``mysql.wsrep_cluster_members``; None if the page has another format, as it does
-    with encryption or another page size.
+    """Return the view (the cluster's membership) in an InnoDB page of ``mysql.wsrep_cluster_members``.
+
+    Return None if the page has an unknown format, as with encryption or another page size, or if its rows do
+    not name exactly one cluster UUID.
     """
     try:
-        rows = [(row[1].decode(), row[2].decode(), row[3].decode().rstrip()) for row in _rows(page, _ROW)]
+        rows = [
+            (row[1].decode(), row[2].decode(), row[3].decode().rstrip()) for row in _rows(page, _MEMBER_ROW)
+        ]
     except ValueError:
         return None
-    histories = {history for _, history, _ in rows}
-    if len(histories) != 1:
+    cluster_uuids = {cluster_uuid for _, cluster_uuid, _ in rows}
+    if len(cluster_uuids) != 1:
         return None
     nodes = frozenset(node for node, _, _ in rows)
     names = frozenset(name for _, _, name in rows)
-    return View(histories.pop(), nodes, names)
+    return View(cluster_uuids.pop(), nodes, names)
 
 
 def _rows(page: bytes, columns: re.Pattern[bytes]) -> Iterator[re.Match[bytes]]:
-    if not page.startswith(b"infimum", _INFIMUM):
+    """Yield a match of `columns` for each record of an InnoDB index page that is not marked as deleted.
+
+    The records are a linked list from "infimum" to "supremum". Raises ValueError if the page is no index
+    page, a record does not match, or the list has a cycle.
+    """
+    if not page.startswith(b"infimum", _INFIMUM_OFFSET):
         raise ValueError("not the page of an index")
     visited = set[int]()
-    offset = _next_record(page, _INFIMUM)
-    while offset != _SUPREMUM:
+    offset = _next_record(page, _INFIMUM_OFFSET)
+    while offset != _SUPREMUM_OFFSET:
         row = columns.match(page, offset)
         if row is None or offset in visited:
             raise ValueError("not a list of such rows")
         visited.add(offset)
-        if not page[offset - _HEADER_BYTES] & _DELETED:
+        flags = page[offset - _HEADER_BYTES]
+        if not flags & _DELETED_FLAG:
             yield row
         offset = _next_record(page, offset)
 
 
 def _next_record(page: bytes, offset: int) -> int:
+    """Return the offset of the next InnoDB record; the two bytes before a record hold the distance to it."""
     return offset + int.from_bytes(page[offset - 2 : offset], signed=True)

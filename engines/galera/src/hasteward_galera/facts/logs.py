@@ -9,7 +9,7 @@ _DISK_FULL = re.compile(
     r"|Disk quota exceeded|exceeds available storage space|Errcode: 28\b|errno:? 28\b",
     re.IGNORECASE,
 )
-_REQUEST = re.compile(r"Requested size (\d+) .* exceeds available storage space")
+_REFUSED_SIZE = re.compile(r"Requested size (\d+) .* exceeds available storage space")
 _TRANSFER = re.compile(
     r"State transfer required|Requesting state transfer|Receiving IST|SST started on joiner"
 )
@@ -39,61 +39,91 @@ _QUOTE = re.compile(r"""['"`]""")
 _HARMLESS = re.compile(
     r"""'(?:\.|/var/lib/mysql|/etc|/tmp)/[\w./#@-]*'|'(?:InnoDB|Aria|wsrep)'|(?<=\d )"[A-Za-z /-]+"|n't\b"""
 )
-_LONGEST = 200
+_MAX_LENGTH = 200
+_TAIL_LINES = 40
 
 
 def refused_to_bootstrap(log: str) -> bool:
-    """Whether a server refused to bootstrap, because others may have newer data."""
+    """Return whether the server refused to bootstrap the cluster because other members may have newer
+    data.
+    """
     return "It may not be safe to bootstrap the cluster from this node" in log
 
 
 def found_nobody(log: str) -> bool:
-    """Whether a server gave up waiting for a Primary component."""
+    """Return whether the server gave up waiting for a Primary component."""
     return "failed to reach primary view" in log
 
 
 def reports_damage(log: str) -> bool:
-    """Whether a server has found its own files damaged or missing since it was last Synced."""
+    """Return whether the server has found its own files damaged or missing since it was last Synced."""
     errors = _ERROR.findall(_since_synced(log))
     return any(_DAMAGE.search(error) for error in errors)
 
 
 def disk_full(log: str) -> bool:
-    """Whether a log ends with the error of a full disk, or has it anywhere in a transfer that has failed."""
-    lines = _since_synced(log).splitlines() if ended_in_transfer(log) else log.splitlines()[-40:]
+    """Return whether the log shows that the server has run out of disk space.
+
+    Normally only the last lines count; after a failed state transfer, all lines since the server was last
+    Synced. A cache file that Galera could not allocate since then counts too.
+    """
+    lines = _since_synced(log).splitlines() if ended_in_transfer(log) else log.splitlines()[-_TAIL_LINES:]
     return any(_DISK_FULL.search(line) for line in lines) or refused_bytes(log) > 0
 
 
 def refused_bytes(log: str) -> int:
-    """The size of a file of Galera's cache for which there was no room; 0 if there is none."""
-    return max(map(int, _REQUEST.findall(_since_synced(log))), default=0)
+    """Return the size of the largest cache file that Galera had no space for since it was Synced, or 0."""
+    sizes = [int(size) for size in _REFUSED_SIZE.findall(_since_synced(log))]
+    return max(sizes, default=0)
 
 
 def ended_in_transfer(log: str) -> bool:
-    """Whether a server began to receive a state transfer, and was not Synced afterwards."""
+    """Return whether the server began to receive a state transfer and did not become Synced afterwards."""
     return _TRANSFER.search(_since_synced(log)) is not None
 
 
 def _since_synced(log: str) -> str:
+    """Return the part of the log after the server last became Synced, or the whole log if it never did."""
     return log.rpartition("Synchronized with group")[2]
 
 
 def decisive_line(log: str) -> str:
-    """Why a server has ended or hangs: a full disk, else its first error since it was Synced; "" if none.
+    """Return the log message that best explains why a server has exited or hangs, or "" if there is none.
 
-    The line is cut where a statement, a row or a secret could begin.
+    Only messages since the server was last Synced count. The message is cut where a statement, a row or a
+    secret could begin.
     """
-    lines = _since_synced(log).splitlines()
-    errors = [found[1] for line in lines if (found := _ERROR.search(line))]
-    full = [found[1] for line in lines if (found := _COMPLAINT.search(line)) and _DISK_FULL.search(line)]
-    causes = [one for one in errors if not _CONSEQUENCE.search(one)]
-    # its last attempt to write is the one that it ended with, or waits for
-    return _public(next(iter((*full[-1:], *causes, *errors)), "").partition("... (Expect up to")[0])
+    message = _root_cause(_since_synced(log).splitlines())
+    return _redact(message.partition("... (Expect up to")[0])
 
 
-def _public(line: str) -> str:
-    masked = _HARMLESS.sub(lambda found: "_" * len(found[0]), line)
-    ends = [found.start() for found in (_QUOTE.search(masked), _PRIVATE.search(masked)) if found]
-    end = min(*ends, len(line), _LONGEST)
-    shown = "".join(one for one in line[:end] if one.isprintable()).strip()
+def _root_cause(lines: list[str]) -> str:
+    """Return the last message about a full disk, else the first error, else "".
+
+    An error that only follows from an earlier error, such as "Aborting", is the last resort.
+    """
+    # The server's last attempt to write is the write that it exited with, or still waits for.
+    for line in reversed(lines):
+        complaint = _COMPLAINT.search(line)
+        if complaint and _DISK_FULL.search(line):
+            return complaint[1]
+    errors = [match[1] for match in map(_ERROR.search, lines) if match]
+    for error in errors:
+        if not _CONSEQUENCE.search(error):
+            return error
+    return errors[0] if errors else ""
+
+
+def _redact(line: str) -> str:
+    """Return a log message that is safe to print: cut where a statement, a row or a secret could begin.
+
+    An overlong message is cut too. " ..." marks the cut.
+    """
+    # Harmless quotes, such as file names, must not cause a cut. The mask keeps all offsets the same.
+    masked = _HARMLESS.sub(lambda harmless: "_" * len(harmless[0]), line)
+    end = min(len(line), _MAX_LENGTH)
+    for pattern in (_QUOTE, _PRIVATE):
+        if match := pattern.search(masked):
+            end = min(end, match.start())
+    shown = "".join(char for char in line[:end] if char.isprintable()).strip()
     return shown if end == len(line) else f"{shown} ..."

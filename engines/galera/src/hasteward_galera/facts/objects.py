@@ -1,4 +1,4 @@
-"""Parses the MariaDB object, its StatefulSet, pods and claims."""
+"""Parses the MariaDB object, its StatefulSet, pods and PVCs."""
 
 from __future__ import annotations
 
@@ -25,49 +25,48 @@ from hasteward_galera.resources import CONTAINER, GATE, SUSPENDED_BY, USER
 
 #: the last pod of a rolling update is ready within this time, although the operator calls it done before
 _LAST_POD_SECONDS = 120.0
-_ROLLING = ("ReplicasFirstPrimaryLast", "RollingUpdate")
+_DEFAULT_STRATEGY = "ReplicasFirstPrimaryLast"
+_ROLLING_STRATEGIES = (_DEFAULT_STRATEGY, "RollingUpdate")
 #: from this release on, mariadb-operator keeps the binary logs of a former primary
 _KEEPS_BINLOGS_SINCE = (26, 10)
 _RESIZING = ("Resizing", "FileSystemResizePending")
 
 
 def mapping(value: object) -> Mapping[str, Any]:
-    """A JSON object, else an empty one: the API omits empty parts."""
+    """Return `value` if it is a mapping, else ``{}``: the Kubernetes API omits the empty parts of an
+    object.
+    """
     return value if isinstance(value, Mapping) else {}
 
 
 def name_of(body: Mapping[str, Any]) -> str:
-    """An object's name."""
+    """Return the name of a Kubernetes object."""
     return str(body["metadata"]["name"])
 
 
 def is_galera(body: Mapping[str, Any]) -> bool:
-    """Whether a MariaDB is a Galera cluster."""
+    """Return whether a MariaDB object declares a Galera cluster."""
     return bool(mapping(mapping(body.get("spec")).get("galera")).get("enabled"))
 
 
 def is_replicated(body: Mapping[str, Any]) -> bool:
-    """Whether a MariaDB is a primary with asynchronous replicas."""
+    """Return whether a MariaDB object declares a primary with asynchronous replicas."""
     return bool(mapping(mapping(body.get("spec")).get("replication")).get("enabled"))
 
 
 def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> ClusterFacts:
-    """The facts of a MariaDB at the time `now`."""
-    spec, status = mapping(body["spec"]), mapping(body.get("status"))
+    """Parse a MariaDB object. Ages are measured up to `now`, and are 0 without it."""
+    spec = mapping(body["spec"])
+    status = mapping(body.get("status"))
     galera = mapping(spec.get("galera"))
-    recovery, done = mapping(galera.get("recovery")), mapping(status.get("galeraRecovery"))
+    recovery = mapping(galera.get("recovery"))
+    recovery_status = mapping(status.get("galeraRecovery"))
     secret = mapping(spec.get("rootPasswordSecretKeyRef"))
-    name = str(secret.get("name") or f"{name_of(body)}-root")
-    conditions = {
-        str(row["type"]): Condition(
-            str(row["status"]),
-            str(row.get("reason", "")),
-            " ".join(str(row.get("message", "")).split()),
-            _seconds_since(str(row.get("lastTransitionTime") or ""), now),
-        )
-        for row in status.get("conditions") or ()
-    }
-    chosen = str(mapping(done.get("bootstrap")).get("time") or "")
+    secret_name = str(secret.get("name") or f"{name_of(body)}-root")
+    secret_key = str(secret.get("key") or "password")
+    conditions = {str(row["type"]): _parse_condition(row, now) for row in status.get("conditions") or ()}
+    bootstrap = mapping(recovery_status.get("bootstrap"))
+    bootstrap_time = str(bootstrap.get("time") or "")
     return ClusterFacts(
         replicas=int(spec.get("replicas", 1)),
         image=str(spec.get("image", "")),
@@ -78,137 +77,181 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         recovery_enabled=bool(recovery.get("enabled", False)) if "recovery" in galera else True,
         forced_pod=str(recovery.get("forceClusterBootstrapInPod") or ""),
         shared_volume=bool(mapping(galera.get("config")).get("reuseStorageVolume", False)),
-        secret=("", "") if spec.get("rootEmptyPassword") else (name, str(secret.get("key") or "password")),
+        secret=("", "") if spec.get("rootEmptyPassword") else (secret_name, secret_key),
         library=str(galera.get("galeraLibPath") or ""),
         sst=str(galera.get("sst") or "mariabackup"),
-        state={str(pod): _state(row) for pod, row in mapping(done.get("state")).items()},
-        recovered={str(pod): _state(row) for pod, row in mapping(done.get("recovered")).items()},
-        bootstrap_pod=str(mapping(done.get("bootstrap")).get("pod") or ""),
+        state=_parse_operator_states(recovery_status.get("state")),
+        recovered=_parse_operator_states(recovery_status.get("recovered")),
+        bootstrap_pod=str(bootstrap.get("pod") or ""),
         held=SUSPENDED_BY in mapping(body["metadata"].get("annotations")),
         storage=str(mapping(spec.get("storage")).get("size") or ""),
-        bootstrap_seconds=_seconds_since(chosen, now) if chosen else math.inf,
-        creating=not {"GaleraConfigured", "GaleraReady"} & set(conditions),
+        bootstrap_seconds=_seconds_since(bootstrap_time, now) if bootstrap_time else math.inf,
+        creating="GaleraConfigured" not in conditions and "GaleraReady" not in conditions,
         updating=_is_updating(spec, conditions),
-        switches=_switches(spec, conditions),
+        switches=_can_switch_primary(spec, conditions),
         galera=is_galera(body),
         replication=is_replicated(body),
-        replica=_replica(spec, status),
+        replica=_parse_replica_settings(spec, status),
         read_only=all(mapping(spec.get("maintenance")).get(key) for key in ("enabled", "readOnly")),
     )
 
 
-def _replica(spec: Mapping[str, Any], status: Mapping[str, Any]) -> ReplicaSettings:
+def _parse_condition(row: Mapping[str, Any], now: datetime | None) -> Condition:
+    """Parse an entry of ``status.conditions``, putting its message on one line."""
+    return Condition(
+        status=str(row["status"]),
+        reason=str(row.get("reason", "")),
+        message=" ".join(str(row.get("message", "")).split()),
+        seconds=_seconds_since(str(row.get("lastTransitionTime") or ""), now),
+    )
+
+
+def _parse_replica_settings(spec: Mapping[str, Any], status: Mapping[str, Any]) -> ReplicaSettings:
+    """Parse how a MariaDB configures its asynchronous replicas, and the errors that the operator saw on
+    them.
+    """
     replica = mapping(mapping(spec.get("replication")).get("replica"))
     template = mapping(mapping(replica.get("bootstrapFrom")).get("physicalBackupTemplateRef"))
+    errors = {}
+    for name, row in mapping(mapping(status.get("replication")).get("replicas")).items():
+        errors[name] = tuple(int(row[key]) for key in ("lastIOErrno", "lastSQLErrno") if row.get(key))
+    # An operator before 26.10 can give slave_pos to all replicas, and not only to a former primary.
+    all_use_slave_pos = replica.get("gtid") == "SlavePos" and _has_old_agent(spec)
     return ReplicaSettings(
         recovery=bool(mapping(replica.get("recovery")).get("enabled")),
         template=str(template.get("name") or ""),
         max_lag=int(replica.get("maxLagSeconds") or 0),
         keeps_binlogs=bool(spec.get("pointInTimeRecoveryRef") or spec.get("maxScaleRef")),
-        errors={
-            name: tuple(int(row[key]) for key in ("lastIOErrno", "lastSQLErrno") if row.get(key))
-            for name, row in mapping(mapping(status.get("replication")).get("replicas")).items()
-        },
-        slave_pos_means_demoted=replica.get("gtid") != "SlavePos" or not _has_old_agent(spec),
+        errors=errors,
+        slave_pos_means_demoted=not all_use_slave_pos,
     )
 
 
 def _has_old_agent(spec: Mapping[str, Any]) -> bool:
-    """Whether the agent's image predates 26.10. That is only a hint: the operator can be updated alone."""
+    """Return whether the image tag of the operator's agent is older than 26.10.
+
+    That is only a hint at the operator's version, because the operator can be updated without its agents.
+    """
     agent = mapping(mapping(spec.get("replication")).get("agent"))
     tag = re.search(r":v?(\d+)\.(\d+)\.", str(agent.get("image", "")))
     return tag is not None and (int(tag[1]), int(tag[2])) < _KEEPS_BINLOGS_SINCE
 
 
 def _is_updating(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -> bool:
-    """With the other strategies an update stays pending until somebody deletes the pods."""
-    updated, created = conditions.get("Updated"), conditions.get("GaleraConfigured")
-    if updated is None or (mapping(spec.get("updateStrategy")).get("type") or _ROLLING[0]) not in _ROLLING:
+    """Return whether the operator is replacing the pods in a rolling update.
+
+    An update that has just ended still counts, because the operator calls it done before the last pod is
+    ready. A strategy that does not roll never counts: its update stays pending until somebody deletes the
+    pods.
+    """
+    updated = conditions.get("Updated")
+    strategy = mapping(spec.get("updateStrategy")).get("type") or _DEFAULT_STRATEGY
+    if updated is None or strategy not in _ROLLING_STRATEGIES:
         return False
-    just_done = created is not None and updated.seconds < min(_LAST_POD_SECONDS, created.seconds)
-    return updated.status == "False" or just_done
+    if updated.status == "False":
+        return True
+    created = conditions.get("GaleraConfigured")
+    was_updated_since_creation = created is not None and updated.seconds < created.seconds
+    return was_updated_since_creation and updated.seconds < _LAST_POD_SECONDS
 
 
-def _switches(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -> bool:
-    """The operator ignores `podIndex` with MaxScale, and during an update, a restore or a resize."""
-    busy = {name for name, row in conditions.items() if row.status == "False"}
-    if (
-        not _is_updating(spec, conditions)
-        and "Updated" in busy
-        and conditions["Updated"].reason != "Updating"
-    ):
-        busy.remove("Updated")  # pending, and nobody carries it out
-    return not spec.get("maxScaleRef") and not busy & {"Updated", "BackupRestored", "StorageResized"}
+def _can_switch_primary(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -> bool:
+    """Return whether the operator would switch the primary if ``podIndex`` were changed.
+
+    It ignores ``podIndex`` with MaxScale, and during an update, a restore or a resize.
+    """
+    if spec.get("maxScaleRef"):
+        return False
+    unfinished = {name for name, condition in conditions.items() if condition.status == "False"}
+    if "BackupRestored" in unfinished or "StorageResized" in unfinished:
+        return False
+    if "Updated" not in unfinished:
+        return True
+    # An update that is pending, but that nobody carries out, does not prevent a switch.
+    is_update_running = _is_updating(spec, conditions) or conditions["Updated"].reason == "Updating"
+    return not is_update_running
 
 
 def _seconds_since(time: str, now: datetime | None) -> float:
-    """0 if the time is missing."""
-    return (now - datetime.fromisoformat(time)).total_seconds() if time and now is not None else 0.0
+    """Return the seconds from the timestamp `time` to `now`, or 0 if either is missing."""
+    if not time or now is None:
+        return 0.0
+    return (now - datetime.fromisoformat(time)).total_seconds()
 
 
-def _state(row: Mapping[str, Any]) -> OperatorState:
-    return OperatorState(
-        str(row.get("uuid", "")), int(row.get("seqno", -1)), bool(row.get("safeToBootstrap", False))
-    )
+def _parse_operator_states(rows: object) -> dict[str, OperatorState]:
+    """Parse the positions by pod that the operator has recorded in a part of ``status.galeraRecovery``."""
+    return {
+        str(pod): OperatorState(
+            uuid=str(row.get("uuid", "")),
+            seqno=int(row.get("seqno", -1)),
+            safe=bool(row.get("safeToBootstrap", False)),
+        )
+        for pod, row in mapping(rows).items()
+    }
 
 
 def hints(cluster: ClusterFacts, member: str) -> tuple[Hint, ...]:
-    """Positions of a member in the operator's status, which are only hints."""
-    found = []
-    for source, rows in (("recovered", cluster.recovered), ("state", cluster.state)):
-        row = rows.get(member)
+    """Return the member's valid positions in the operator's recovery status. They are hints, not proof."""
+    member_hints = []
+    for source, states in (("recovered", cluster.recovered), ("state", cluster.state)):
+        state = states.get(member)
+        if state is None:
+            continue
         try:
-            at = position(row.uuid, row.seqno) if row is not None else None
+            recorded = position(state.uuid, state.seqno)
         except ValueError:
             continue
-        if at is not None:
-            found.append(Hint(f"status.galeraRecovery.{source}", at))
-    return tuple(found)
+        if recorded is not None:
+            member_hints.append(Hint(f"status.galeraRecovery.{source}", recorded))
+    return tuple(member_hints)
 
 
 def parse_set(body: Mapping[str, Any]) -> SetFacts:
-    """The facts of the StatefulSet."""
-    spec, status = mapping(body["spec"]), mapping(body.get("status"))
+    """Parse the StatefulSet of a MariaDB."""
+    spec = mapping(body["spec"])
+    status = mapping(body.get("status"))
     metadata = mapping(body.get("metadata"))
     policy = mapping(spec.get("persistentVolumeClaimRetentionPolicy"))
-    claims = {name_of(row): row for row in spec.get("volumeClaimTemplates") or ()}
+    pvc_templates = {name_of(row): row for row in spec.get("volumeClaimTemplates") or ()}
     return SetFacts(
         replicas=int(spec.get("replicas", 1)),
         ready=int(status.get("readyReplicas", 0)),
         deletes_claims=policy.get("whenScaled") == "Delete",
         template=parse_pod({"metadata": {}, "spec": pod_spec_of(body)}),
-        storage=_requested(claims.get("storage", {})),
+        storage=_requested_size(pvc_templates.get("storage", {})),
         gated=is_gated(pod_spec_of(body)),
         generation=f"{metadata.get('uid')}/{metadata.get('generation')}",
     )
 
 
 def pod_spec_of(stateful_set: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The `spec` of its new pods."""
+    """Return the pod spec in a StatefulSet's template, which its new pods get."""
     return mapping(mapping(mapping(stateful_set.get("spec")).get("template")).get("spec"))
 
 
 def is_gated(pod_spec: Mapping[str, Any]) -> bool:
-    """Whether a pod waits at our scheduling gate. It has never run then."""
+    """Return whether a pod spec has hasteward's scheduling gate. A pod with that gate has never run."""
     return any(row["name"] == GATE for row in pod_spec.get("schedulingGates") or ())
 
 
-def _requested(claim: Mapping[str, Any]) -> str:
+def _requested_size(claim: Mapping[str, Any]) -> str:
+    """Return the size that a PVC or PVC template requests, such as "10Gi", or "" if it names none."""
     resources = mapping(mapping(claim.get("spec")).get("resources"))
     return str(mapping(resources.get("requests")).get("storage") or "")
 
 
 def parse_pod(body: Mapping[str, Any]) -> PodFacts:
-    """The facts of a pod; the server's container is selected by name."""
-    meta, spec, status = body["metadata"], mapping(body.get("spec")), mapping(body.get("status"))
-    rows = [row for row in status.get("containerStatuses") or () if row["name"] == CONTAINER]
-    state = mapping(rows[0].get("state")) if rows else {}
-    reason = next((str(found.get("reason", "")) for found in state.values() if found), "")
-    ended = (
-        mapping(state.get("terminated") or mapping(rows[0].get("lastState")).get("terminated"))
-        if rows
-        else {}
-    )
+    """Parse a pod: the state of its MariaDB container, and the settings that a helper pod copies."""
+    metadata = body["metadata"]
+    spec = mapping(body.get("spec"))
+    status = mapping(body.get("status"))
+    containers = [row for row in status.get("containerStatuses") or () if row["name"] == CONTAINER]
+    container = containers[0] if containers else {}
+    state = mapping(container.get("state"))
+    state_details = [details for details in state.values() if details]
+    reason = str(state_details[0].get("reason", "")) if state_details else ""
+    termination = mapping(state.get("terminated") or mapping(container.get("lastState")).get("terminated"))
     security = mapping(spec.get("securityContext"))
     conditions = status.get("conditions") or ()
     unscheduled = [
@@ -216,12 +259,12 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
     ]
     return PodFacts(
         phase=str(status.get("phase", "Unknown")),
-        terminating="deletionTimestamp" in meta,
+        terminating="deletionTimestamp" in metadata,
         running="running" in state,
-        ready=bool(rows[0].get("ready", False)) if rows else False,
+        ready=bool(container.get("ready", False)),
         reason=reason,
-        restarts=int(rows[0].get("restartCount", 0)) if rows else 0,
-        uid=str(meta.get("uid", "")),
+        restarts=int(container.get("restartCount", 0)),
+        uid=str(metadata.get("uid", "")),
         node=str(spec.get("nodeName", "")),
         scheduled=not unscheduled,
         account=str(spec.get("serviceAccountName", "")),
@@ -229,13 +272,13 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
         group=int(security.get("fsGroup", security.get("runAsGroup", USER))),
         pull_secrets=tuple(str(row["name"]) for row in spec.get("imagePullSecrets") or ()),
         tolerations=tuple(dict(row) for row in spec.get("tolerations") or ()),
-        out_of_memory=ended.get("reason") == "OOMKilled",
+        out_of_memory=termination.get("reason") == "OOMKilled",
         provisions=Provisions.of(spec, CONTAINER),
     )
 
 
 def mounts(body: Mapping[str, Any]) -> frozenset[str]:
-    """The volume claims of a pod that has not ended, and is not kept from starting."""
+    """Return the names of the PVCs that a pod uses; none if it has ended or waits at the scheduling gate."""
     spec = mapping(body.get("spec"))
     if mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"} or is_gated(spec):
         return frozenset()
@@ -243,7 +286,7 @@ def mounts(body: Mapping[str, Any]) -> frozenset[str]:
 
 
 def claims_of(pod: Mapping[str, Any]) -> frozenset[str]:
-    """The volume claims that a pod names."""
+    """Return the names of the PVCs in a pod's spec, whatever the pod's state is."""
     volumes = mapping(pod.get("spec")).get("volumes") or ()
     return frozenset(
         str(row["persistentVolumeClaim"]["claimName"]) for row in volumes if row.get("persistentVolumeClaim")
@@ -251,33 +294,46 @@ def claims_of(pod: Mapping[str, Any]) -> frozenset[str]:
 
 
 def parse_claim(body: Mapping[str, Any], member: str, pods: Iterable[Mapping[str, Any]]) -> ClaimFacts:
-    """A claim, and the other pods that mount it, including those of recovery Jobs.
+    """Parse a member's PVC, and find the other `pods` that mount it, including the pods of recovery Jobs.
 
-    A helper pod of ours that only reads does not count: one that a dead run has left would be in the way.
+    A read-only helper pod of hasteward does not count: if a killed run left it behind, it would block later
+    runs.
     """
-    name, status = name_of(body), mapping(body.get("status"))
-    users = [pod for pod in pods if name_of(pod) != member and name in mounts(pod) and not _only_reads(pod)]
+    name = name_of(body)
+    status = mapping(body.get("status"))
+    users = [
+        pod
+        for pod in pods
+        if name_of(pod) != member and name in mounts(pod) and not _is_read_only_helper(pod)
+    ]
     conditions = status.get("conditions") or ()
     return ClaimFacts(
         phase=str(status.get("phase", "Unknown")),
         uid=str(body["metadata"].get("uid", "")),
         users=tuple(sorted(map(name_of, users))),
-        job=next(
-            (RecoveryJob(name_of(pod), parse_pod(pod)) for pod in users if recovers(pod) == member), None
-        ),
-        requested=_requested(body),
+        job=_find_recovery_job(member, users),
+        requested=_requested_size(body),
         capacity=str(mapping(status.get("capacity")).get("storage") or ""),
         resizing=any(row.get("type") in _RESIZING and row.get("status") == "True" for row in conditions),
         storage_class=str(mapping(body.get("spec")).get("storageClassName") or ""),
     )
 
 
+def _find_recovery_job(member: str, pods: Iterable[Mapping[str, Any]]) -> RecoveryJob | None:
+    """Return the first of `pods` that belongs to the operator's recovery Job for `member`, or None."""
+    for pod in pods:
+        if recovers(pod) == member:
+            return RecoveryJob(name_of(pod), parse_pod(pod))
+    return None
+
+
 def recovers(pod: Mapping[str, Any]) -> str:
-    """The member for which the operator's recovery Job runs this pod; "" for any other pod."""
+    """Return the member for which the operator's recovery Job runs this pod, or "" for any other pod."""
     job = str(mapping(pod["metadata"].get("labels")).get("job-name") or "")
     return job.removesuffix("-recovery") if job.endswith("-recovery") else ""
 
 
-def _only_reads(body: Mapping[str, Any]) -> bool:
-    claims = [row.get("persistentVolumeClaim") for row in mapping(body.get("spec")).get("volumes") or ()]
-    return is_helper(body) and all(claim.get("readOnly") for claim in claims if claim)
+def _is_read_only_helper(pod: Mapping[str, Any]) -> bool:
+    """Return whether a pod is a helper pod of hasteward that mounts all its PVCs read-only."""
+    claims = [row.get("persistentVolumeClaim") for row in mapping(pod.get("spec")).get("volumes") or ()]
+    return is_helper(pod) and all(claim.get("readOnly") for claim in claims if claim)

@@ -1,4 +1,4 @@
-"""Parses what a server with asynchronous replication says of itself."""
+"""Parses the replication status of a server with asynchronous replication."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ QUERY = (
     "SELECT @@server_id AS id, @@read_only AS read_only, @@gtid_current_pos AS position,"
     " @@gtid_binlog_state AS logged, @@gtid_slave_pos AS applied; SHOW SLAVE STATUS"
 )
-#: The server's own texts quote statements and rows, so they are never kept. A new copy would not end these:
-_PASSING = {
+#: errors of a replication thread that rebuilding the replica would not fix
+_TRANSIENT_ERRORS = {
     1021: "a disk is full",
     1040: "the primary has too many connections",
     1045: "the primary refuses the login of the replication user",
@@ -29,7 +29,8 @@ _PASSING = {
     2013: "the connection was lost",
     2026: "the TLS handshake has failed",
 }
-_LASTING = {
+#: errors at which a restarted replication thread would stop again
+_PERMANENT_ERRORS = {
     1032: "a row to change is missing",
     1049: "a database is missing",
     1050: "a table exists already",
@@ -42,18 +43,28 @@ _LASTING = {
 
 
 def describe_error(number: int) -> str:
-    """An error of a replication thread, in words that are safe for events and alerts."""
-    meaning = (_PASSING | _LASTING).get(number)
+    """Describe an error of a replication thread in words that are safe for events and alerts.
+
+    The server's own error texts are never kept, because they quote statements and rows.
+    """
+    meaning = (_TRANSIENT_ERRORS | _PERMANENT_ERRORS).get(number)
     return f"error {number} ({meaning})" if meaning else f"error {number}"
 
 
 def needs_rebuild(errors: Iterable[int]) -> bool:
-    """Whether a thread that is started again would stop again."""
-    return any(number not in _PASSING for number in errors)
+    """Return whether a replica with these error numbers must be rebuilt, as a restart would fail again.
+
+    An unknown error counts as permanent.
+    """
+    return any(number not in _TRANSIENT_ERRORS for number in errors)
 
 
 def parse_replication(answer: Answer) -> ReplicationFacts:
-    """The answer to `QUERY`, with the names of its columns: their order differs between versions."""
+    """Parse a server's answer to `QUERY`. Raises RunFailed if the client failed.
+
+    The answer has a row of column names and a row of values for the server's variables, and on a replica two
+    more rows for ``SHOW SLAVE STATUS``. Columns are found by name, as their order differs between versions.
+    """
     if answer.exit_status != 0:
         error = re.search(r"^ERROR \d+.*", answer.text, re.MULTILINE)
         raise RunFailed(
@@ -65,35 +76,46 @@ def parse_replication(answer: Answer) -> ReplicationFacts:
     return ReplicationFacts(
         server_id=int(status["id"]),
         read_only=status["read_only"] not in {"0", "OFF"},
-        position=_gtids(status["position"]),
-        logged=_gtids(status["logged"]),
-        applied=_gtids(status["applied"]),
-        channel=_channel(dict(zip(rows[2], rows[3], strict=True))) if rows[2:] else None,
+        position=_parse_gtids(status["position"]),
+        logged=_parse_gtids(status["logged"]),
+        applied=_parse_gtids(status["applied"]),
+        channel=_parse_channel(dict(zip(rows[2], rows[3], strict=True))) if rows[2:] else None,
     )
 
 
 def parse_binlog_start(answers: Mapping[str, Answer]) -> BinlogStart:
-    """Parse lines such as ``Gtid  BEGIN GTID 0-11-7`` and ``Gtid_list  [0-11-950]``."""
+    """Return the GTIDs at which a server's binary logs begin; the result is empty without gtid_strict_mode.
+
+    The first event is ``Gtid  BEGIN GTID 0-11-7``, or ``Gtid_list  [0-11-950]`` if older logs were purged.
+    """
     if answers["strict"].text in {"0", "OFF"}:
-        # only gtid_strict_mode keeps the gtid_slave_pos by which a second term as the primary shows
+        # only gtid_strict_mode keeps the gtid_slave_pos that reveals a server's second term as the primary
         return BinlogStart()
     first_event = answers["gtids"].text.partition("\n")[0]
     gtids = re.findall(r"\d+-\d+-\d+", first_event)
-    return BinlogStart(_gtids(",".join(gtids)), purged=first_event.startswith("Gtid_list"))
+    return BinlogStart(_parse_gtids(",".join(gtids)), purged=first_event.startswith("Gtid_list"))
 
 
-def _gtids(text: str) -> tuple[Gtid, ...]:
-    return tuple(Gtid(*map(int, one.split("-"))) for one in text.split(",") if one)
+def _parse_gtids(text: str) -> tuple[Gtid, ...]:
+    """Parse a list of GTIDs such as ``0-11-950,1-12-7``, each of which is domain, server ID and number."""
+    gtids = []
+    for gtid in text.split(","):
+        if gtid:
+            numbers = [int(part) for part in gtid.split("-")]
+            gtids.append(Gtid(*numbers))
+    return tuple(gtids)
 
 
-def _channel(status: dict[str, str]) -> Channel:
+def _parse_channel(status: dict[str, str]) -> Channel:
+    """Parse a replica's connection to its primary from the row of ``SHOW SLAVE STATUS``."""
     behind = status["Seconds_Behind_Master"]
+    error_numbers = (int(status["Last_IO_Errno"]), int(status["Last_SQL_Errno"]))
     return Channel(
         host=status["Master_Host"],
         source_id=int(status["Master_Server_Id"]),
         io=status["Slave_IO_Running"],
         sql=status["Slave_SQL_Running"],
-        errors=tuple(filter(None, (int(status["Last_IO_Errno"]), int(status["Last_SQL_Errno"])))),
+        errors=tuple(number for number in error_numbers if number != 0),
         behind=None if behind == "NULL" else int(behind),
         delay=int(status["SQL_Delay"]),
         uses_slave_pos=status.get("Using_Gtid") == "Slave_Pos",
