@@ -30,7 +30,7 @@ class Argument:
 
     @property
     def flag(self) -> bool:
-        """Say whether it is a switch without a value."""
+        """Whether the argument is a switch without a value."""
         return self.kind is bool
 
 
@@ -46,8 +46,8 @@ class Action:
 
 
 POD = Argument("pod", "the pod")
-_FIELDS = {field.name: field for field in fields(Fault) if field.name not in {"kind", "stream"}}
-_TEXTS = {
+_FAULT_FIELDS = {field.name: field for field in fields(Fault) if field.name not in {"kind", "stream"}}
+_FAULT_HELP = {
     "command": "only execs whose command contains this",
     "user": "only calls of this user",
     "verb": "only this verb (get, list, watch, create, update, patch, delete)",
@@ -64,31 +64,37 @@ _TEXTS = {
 
 
 def _fault_argument(name: str) -> Argument:
-    default = _FIELDS[name].default
+    """Return the command-line option for a field of `Fault`."""
+    default = _FAULT_FIELDS[name].default
     kind: Callable[[str], Any] = type(default) if type(default) in {int, float} else str
+    # `--name` is taken: it selects the lab.
     option = f"--call-{name}" if name == "name" else f"--{name.replace('_', '-')}"
-    return Argument(option, _TEXTS.get(name, name), kind)
+    return Argument(option, _FAULT_HELP.get(name, name), kind)
 
 
 def _fault_arguments() -> tuple[Argument, ...]:
-    rows = tuple(_fault_argument(name) for name in _FIELDS)
-    return (*rows, Argument("--stream", "which stream of an exec", choices=get_args(Stream)))
+    options = tuple(_fault_argument(name) for name in _FAULT_FIELDS)
+    return (*options, Argument("--stream", "which stream of an exec", choices=get_args(Stream)))
 
 
 def _add_fault(lab: Lab, given: dict[str, Any]) -> None:
+    """Inject the fault that the parsed arguments describe; options that are None keep their defaults."""
     given = {name.removeprefix("call_"): value for name, value in given.items() if value is not None}
     lab.add_fault(given.pop("kind"), **given)
 
 
-def _api(lab: Lab, given: dict[str, Any]) -> None:
+def _add_status_fault(lab: Lab, given: dict[str, Any]) -> None:
+    """Make API calls fail with a status code. For 403, access reviews deny the calls too."""
     _add_fault(lab, {**given, "kind": "forbid" if given["code"] == 403 else "http"})
 
 
-def _move(name: str) -> Call:
+def _lab_method(name: str) -> Call:
+    """Return an action's implementation that passes its arguments to the method `name` of the lab."""
     return lambda lab, given: getattr(lab, name)(**given)
 
 
-def _chaos(name: str) -> Call:
+def _chaos_method(name: str) -> Call:
+    """Return an action's implementation that passes its arguments to the method `name` of `lab.chaos`."""
     return lambda lab, given: getattr(lab.chaos, name)(**given)
 
 
@@ -123,27 +129,29 @@ _NAMES = Argument("names", "none: everything; one pod: its; two: what is between
 _KIND = Argument("kind", "see `hasteward_lab.faults`", choices=get_args(Kind))
 
 ACTIONS = (
-    Action("kill", "kill -9 the container; the kubelet restarts it", _move("kill"), (POD,)),
-    Action("stop", "hold the container down", _move("stop"), (POD,), "start"),
+    Action("kill", "kill -9 the container; the kubelet restarts it", _lab_method("kill"), (POD,)),
+    Action("stop", "hold the container down", _lab_method("stop"), (POD,), "start"),
     Action(
         "shut-down",
         "end the server politely and hold its container down",
-        _move("shut_down"),
+        _lab_method("shut_down"),
         (POD,),
         "start",
     ),
-    Action("start", "let a held container start again", _move("start"), (POD,)),
-    Action("freeze", "stop all processes of a pod, as a hung node does", _chaos("freeze"), (POD,), "thaw"),
-    Action("thaw", "let a frozen pod go on", _chaos("thaw"), (POD,)),
+    Action("start", "let a held container start again", _lab_method("start"), (POD,)),
+    Action(
+        "freeze", "stop all processes of a pod, as a hung node does", _chaos_method("freeze"), (POD,), "thaw"
+    ),
+    Action("thaw", "let a frozen pod go on", _chaos_method("thaw"), (POD,)),
     Action(
         "partition",
         "lose packets between two pods, or a pod and the API",
-        _chaos("partition"),
+        _chaos_method("partition"),
         _PARTITION,
         "heal",
     ),
-    Action("isolate", "pull a pod's network plug", _chaos("isolate"), (POD,), "heal"),
-    Action("degrade", "make a pod's link slow or lossy", _chaos("degrade"), _DEGRADE, "heal"),
+    Action("isolate", "pull a pod's network plug", _chaos_method("isolate"), (POD,), "heal"),
+    Action("degrade", "make a pod's link slow or lossy", _chaos_method("degrade"), _DEGRADE, "heal"),
     Action("heal", "end partitions, pulled plugs and bad links", _heal, (_NAMES,)),
     Action(
         "fill",
@@ -153,16 +161,20 @@ ACTIONS = (
         "empty",
     ),
     Action("empty", "take away what fill put there", lambda lab, given: lab.fill(given["pod"], -1), (POD,)),
-    Action("corrupt", "overwrite bytes of a file in a pod's volume", _chaos("corrupt"), _CORRUPT, "mend"),
+    Action(
+        "corrupt", "overwrite bytes of a file in a pod's volume", _chaos_method("corrupt"), _CORRUPT, "mend"
+    ),
     Action(
         "lose",
         "delete files of a pod's volume, e.g. 'pg_wal/*.history', or ./ for all of PGDATA",
-        _chaos("lose"),
+        _chaos_method("lose"),
         (POD, Argument("pattern", "path with a pattern in its last part")),
         "mend",
     ),
-    Action("mend", "put back what corrupt and lose took", _chaos("mend"), (POD,)),
-    Action("lose-pvc", "delete a pod's claim with the pod: the data is gone", _chaos("lose_pvc"), (POD,)),
+    Action("mend", "put back what corrupt and lose took", _chaos_method("mend"), (POD,)),
+    Action(
+        "lose-pvc", "delete a pod's claim with the pod: the data is gone", _chaos_method("lose_pvc"), (POD,)
+    ),
     Action(
         "delete",
         "delete a pod through the API; the operator recreates it",
@@ -189,16 +201,16 @@ ACTIONS = (
         undo="operator-up",
     ),
     Action("operator-up", "let the database operator run again", lambda lab, _given: lab.operator_up()),
-    Action("promote", "switch over to a pod as `kubectl cnpg promote` does", _move("promote"), (POD,)),
-    Action("fence", "fence an instance, or all with *", _move("fence"), (POD,), "unfence"),
-    Action("unfence", "end the fence of an instance, or all with *", _move("unfence"), (POD,)),
+    Action("promote", "switch over to a pod as `kubectl cnpg promote` does", _lab_method("promote"), (POD,)),
+    Action("fence", "fence an instance, or all with *", _lab_method("fence"), (POD,), "unfence"),
+    Action("unfence", "end the fence of an instance, or all with *", _lab_method("unfence"), (POD,)),
     Action(
         "api",
         "answer calls of the API with a status code, all or the k-th",
-        _api,
+        _add_status_fault,
         (
-            Argument("code", _TEXTS["code"], int),
-            *(_fault_argument(name) for name in _FIELDS if name not in {"code", "after"}),
+            Argument("code", _FAULT_HELP["code"], int),
+            *(_fault_argument(name) for name in _FAULT_FIELDS if name not in {"code", "after"}),
         ),
         "clear-faults",
     ),
@@ -214,5 +226,5 @@ ACTIONS = (
 
 
 def action(name: str) -> Action:
-    """The action of a name; KeyError when there is none."""
-    return {each.name: each for each in ACTIONS}[name]
+    """Return the action with this name, or raise KeyError."""
+    return {candidate.name: candidate for candidate in ACTIONS}[name]

@@ -20,32 +20,32 @@ class Chaos:
         self._lab = lab
 
     def freeze(self, pod: str) -> int:
-        """Stop every process of a pod (SIGSTOP); undo: `thaw`. Returns how many."""
-        return int(self._do("freeze", pod=pod)["processes"])
+        """Stop every process of a pod (SIGSTOP) and return their number; undo: `thaw`."""
+        return int(self._post("freeze", pod=pod)["processes"])
 
     def thaw(self, pod: str) -> int:
         """Resume a frozen pod (SIGCONT)."""
-        return int(self._do("thaw", pod=pod)["processes"])
+        return int(self._post("thaw", pod=pod)["processes"])
 
     def partition(self, source: str, target: str, *, one_way: bool = False) -> None:
         """Drop all packets between two pods, or only from `source` to `target`; undo: `heal`."""
-        self._do("partition", source=source, target=target, one_way=one_way)
+        self._post("partition", source=source, target=target, one_way=one_way)
 
     def isolate(self, pod: str) -> None:
         """Take a pod's network link down; undo: `heal`."""
-        self._do("isolate", pod=pod)
+        self._post("isolate", pod=pod)
 
     def degrade(self, pod: str, *, latency: float = 0.0, loss: float = 0.0) -> None:
         """Delay a pod's packets each way by `latency` seconds, lose the fraction `loss`; undo: `heal`."""
-        self._do("degrade", pod=pod, latency=latency, loss=loss)
+        self._post("degrade", pod=pod, latency=latency, loss=loss)
 
     def heal(self, *names: str) -> None:
         """Remove network faults: all of them, those of one pod, or those between two pods."""
-        self._do("heal", names=names)
+        self._post("heal", names=names)
 
     def network(self) -> list[str]:
-        """The active network faults, one per line."""
-        rows: list[str] = self._do("network")["network"]
+        """Return a line for each active network fault."""
+        rows: list[str] = self._post("network")["network"]
         return rows
 
     def corrupt(self, pod: str, path: str, *, offset: int = 0, length: int = 0, how: str = "zero") -> int:
@@ -53,31 +53,32 @@ class Chaos:
 
         A relative path begins at PGDATA; a negative offset counts from the end; length 0 means the rest.
         """
-        return int(self._do("corrupt", pod=pod, path=path, offset=offset, length=length, how=how)["bytes"])
+        return int(self._post("corrupt", pod=pod, path=path, offset=offset, length=length, how=how)["bytes"])
 
     def lose(self, pod: str, pattern: str) -> list[str]:
         """Delete the files that match (`pg_wal/*.history`; `./` means all of PGDATA); undo: `mend`."""
-        names: list[str] = self._do("lose", pod=pod, pattern=pattern)["names"]
+        names: list[str] = self._post("lose", pod=pod, pattern=pattern)["names"]
         return names
 
     def put(self, pod: str, path: str, text: str) -> None:
-        """Write a file on a pod's claim from outside; undo: `mend`, if it was there before."""
-        self._do("put", pod=pod, path=path, text=text)
+        """Write a file on a pod's PVC from the host. `mend` undoes this only if the file existed before."""
+        self._post("put", pod=pod, path=path, text=text)
 
     def edit(self, pod: str, path: str, old: str, new: str) -> None:
-        """Replace a text in a file on a pod's claim; LabError when it is not there. Undo: `mend`."""
-        self._do("edit", pod=pod, path=path, old=old, new=new)
+        """Replace `old` in a file on a pod's PVC, or raise LabError if it does not occur; undo: `mend`."""
+        self._post("edit", pod=pod, path=path, old=old, new=new)
 
     def mend(self, pod: str) -> int:
         """Restore the files that were damaged or deleted, newest change first."""
-        return int(self._do("mend", pod=pod)["mended"])
+        return int(self._post("mend", pod=pod)["mended"])
 
     def lose_pvc(self, pod: str, claim: str | None = None) -> None:
-        """Delete a pod and its claim; the operator may or may not recreate them."""
+        """Delete a pod and a PVC (by default its data PVC); the operator may or may not recreate them."""
         lab = self._lab
         uid = lab.pod(pod)["metadata"]["uid"]
         lab.client.call(
-            "DELETE", f"/api/v1/namespaces/{lab.namespace}/persistentvolumeclaims/{claim or self._claim(pod)}"
+            "DELETE",
+            f"/api/v1/namespaces/{lab.namespace}/persistentvolumeclaims/{claim or self._data_pvc(pod)}",
         )
         lab.delete_pod(pod, grace=1)
         deadline = time.monotonic() + _GONE_WITHIN
@@ -86,60 +87,62 @@ class Chaos:
                 raise LabError(f"{pod} does not go")
             time.sleep(0.05)
 
-    def _claim(self, pod: str) -> str:
-        """The name of the pod's data claim."""
-        volumes = self._lab.pod(pod)["spec"].get("volumes", [])
-        return next(
-            (
-                str(row["persistentVolumeClaim"]["claimName"])
-                for row in volumes
-                if row.get("persistentVolumeClaim", {}).get("claimName") in {pod, f"storage-{pod}"}
-            ),
-            pod,
-        )
+    def _data_pvc(self, pod: str) -> str:
+        """Return the name of the pod's data PVC, falling back to the name of the pod."""
+        for volume in self._lab.pod(pod)["spec"].get("volumes", []):
+            name = volume.get("persistentVolumeClaim", {}).get("claimName")
+            if name in {pod, f"storage-{pod}"}:
+                return str(name)
+        return pod
 
     def server(self, pod: str) -> dict[str, Any]:
-        """Whether the pod exists (`there`), its container `runs` or is `frozen`, and its server `answers`."""
-        found: dict[str, Any] = self._do("server", pod=pod)
-        return found
+        """Return the true state of a pod as four booleans.
+
+        The keys are `there` (the pod exists), `runs` and `frozen` (its container), and `answers` (its
+        database server).
+        """
+        state: dict[str, Any] = self._post("server", pod=pod)
+        return state
 
     def log(self, pod: str, *, previous: bool = False) -> str:
-        """The log of a pod's container, or of its previous instance."""
-        return str(self._do("log", pod=pod, previous=previous)["text"])
+        """Return the log of a pod's container, or of the container's previous run."""
+        return str(self._post("log", pod=pod, previous=previous)["text"])
 
     def files(self, pod: str) -> dict[str, Any]:
         """Summarize a pod's PGDATA: `there`, `signals`, `history`, `segments`. The pod need not run."""
-        found: dict[str, Any] = self._do("files", pod=pod)
-        return found
+        summary: dict[str, Any] = self._post("files", pod=pod)
+        return summary
 
     def digests(self, *pods: str) -> dict[str, str]:
-        """The digest of every file, by `claim/path`, on the claims of these pods or of all.
+        """Return the digest of every file, keyed by `pvc/path`, on the PVCs of `pods` (default: all).
 
-        Claims are matched to pods by name, so the pods need not exist.
+        PVCs are matched to pods by name, so the pods need not exist.
         """
-        found: dict[str, str] = self._do("digests")["digests"]
-        return {path: digest for path, digest in found.items() if not pods or _is_of(path, pods)}
+        digests: dict[str, str] = self._post("digests")["digests"]
+        return {path: digest for path, digest in digests.items() if not pods or _belongs_to(path, pods)}
 
     def control(self, pod: str) -> dict[str, str]:
-        """pg_controldata of a pod, by its labels, read from outside; LabError if it cannot be read."""
-        found = self._do("control", pod=pod)
-        if not found.pop("readable"):
-            raise LabError(f"{pod}: {found['reason']}")
-        return {str(label): str(value) for label, value in found.items()}
+        """Return a pod's pg_controldata values by label, read from the host; raise LabError if unreadable."""
+        response = self._post("control", pod=pod)
+        if not response.pop("readable"):
+            raise LabError(f"{pod}: {response['reason']}")
+        return {str(label): str(value) for label, value in response.items()}
 
     def replay(self, pod: str, query: str, database: str = "postgres") -> list[str]:
         """Query a recovered copy of a pod's data; LabError with PostgreSQL's message if recovery fails."""
-        found = self._do("replay", pod=pod, query=query, database=database)
-        if not found["readable"]:
-            raise LabError(f"{pod}: {found['reason']}")
-        rows: list[str] = found["rows"]
+        response = self._post("replay", pod=pod, query=query, database=database)
+        if not response["readable"]:
+            raise LabError(f"{pod}: {response['reason']}")
+        rows: list[str] = response["rows"]
         return rows
 
-    def _do(self, action: str, **more: Any) -> Any:
-        body = {"namespace": self._lab.namespace, **more}
+    def _post(self, action: str, **arguments: Any) -> Any:
+        """Call the supervisor's endpoint `/lab/chaos/<action>` and return its response."""
+        body = {"namespace": self._lab.namespace, **arguments}
         return self._lab.client.lab("POST", f"chaos/{action}", body)
 
 
-def _is_of(path: str, pods: tuple[str, ...]) -> bool:
+def _belongs_to(path: str, pods: tuple[str, ...]) -> bool:
+    """Return whether a `pvc/path` is on a PVC of one of the pods, judging by the PVC's name."""
     claim = path.partition("/")[0]
     return any(claim == pod or claim.startswith(f"{pod}-") or claim.endswith(f"-{pod}") for pod in pods)

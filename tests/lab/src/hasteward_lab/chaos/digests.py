@@ -1,4 +1,4 @@
-"""Digests of all files on a claim, read from the host, to detect any change."""
+"""Digests of all files on a PVC, read from the host, to detect any change."""
 
 from __future__ import annotations
 
@@ -14,21 +14,23 @@ if TYPE_CHECKING:
 
 
 def paths(store: Store, volumes: Volumes, namespace: str) -> dict[str, Path]:
-    """The host paths of a namespace's claims, by name."""
+    """Return the host path of each PVC in a namespace, by name, if that path exists."""
     names = [claim["metadata"]["name"] for claim in store.listing(CLAIMS, namespace)]
-    return {name: path for name in names if (path := volumes.path(namespace, name)).exists()}
+    host_paths = {name: volumes.path(namespace, name) for name in names}
+    return {name: path for name, path in host_paths.items() if path.exists()}
 
 
 def of_claims(claims: dict[str, Path]) -> dict[str, str]:
-    """Map each `claim/path` to a file's digest, a link's target, or "" for a directory."""
-    return {
-        f"{claim}/{path.relative_to(root)}": _digest(path)
-        for claim, root in claims.items()
-        for path in sorted(root.rglob("*"))
-    }
+    """Map each `pvc/path` to a file's digest, a link's target, or "" for a directory."""
+    digests = {}
+    for claim, root in claims.items():
+        for path in sorted(root.rglob("*")):
+            digests[f"{claim}/{path.relative_to(root)}"] = _digest(path)
+    return digests
 
 
 def _digest(path: Path) -> str:
+    """Return a file's digest, a link's target, "gone" if the file vanishes meanwhile, or else ""."""
     try:
         if path.is_symlink():
             return f"-> {path.readlink()}"

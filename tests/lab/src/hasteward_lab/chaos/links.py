@@ -14,7 +14,7 @@ from hasteward_lab.chaos.relay import Relay, Weather
 from hasteward_lab.kubelet.network import BRIDGE, GATEWAY, run
 
 API = "api"
-_NOBODY = "02:00:00:00:de:ad"
+_UNUSED_MAC = "02:00:00:00:de:ad"
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,8 @@ class Links:
         #: Pods that a deny-all NetworkPolicy isolates.
         self.closed = closed
         self._cuts: set[tuple[str, str]] = set()
-        self._made: dict[tuple[str, str], tuple[str, str]] = {}
+        #: For each cut in effect, the network namespace and IP address of its neighbour entry.
+        self._neighbour_entries: dict[tuple[str, str], tuple[str, str]] = {}
         self._isolated: set[str] = set()
         self._weather: dict[str, Weather] = {}
         self._relays: dict[str, tuple[str, Relay]] = {}
@@ -44,7 +45,7 @@ class Links:
         if source == target:
             raise ValueError("a partition is between two different places")
         for name in (source, target):
-            self._known(name)
+            self._require_known(name)
         self._cuts.add((source, target))
         if not one_way:
             self._cuts.add((target, source))
@@ -52,30 +53,34 @@ class Links:
 
     def isolate(self, pod: str) -> None:
         """Take a pod's link down."""
-        self._known(pod, api=False)
+        self._require_known(pod, api=False)
         self._isolated.add(pod)
         self.apply()
 
     def weather(self, pod: str, weather: Weather) -> None:
         """Make a pod's link slow or lossy."""
-        self._known(pod, api=False)
+        self._require_known(pod, api=False)
         self._weather[pod] = weather
         self.apply()
 
     def heal(self, *names: str) -> None:
-        """Remove faults: all of them, those that involve one name, or those between two names."""
-        if len(names) == 2:
-            self._cuts = {cut for cut in self._cuts if set(cut) != set(names)}
+        """Remove all faults (no names), the faults that involve one name, or the cuts between two names."""
+        healed = set(names)
+        if not names:
+            self._cuts = set()
+            self._isolated.clear()
+            self._weather.clear()
+        elif len(names) == 2:
+            self._cuts = {cut for cut in self._cuts if set(cut) != healed}
         else:
-            gone = set(names)
-            self._cuts = {cut for cut in self._cuts if gone and not gone & set(cut)}
-            self._isolated -= gone or set(self._isolated)
-            for name in gone or set(self._weather):
+            self._cuts = {cut for cut in self._cuts if healed.isdisjoint(cut)}
+            self._isolated -= healed
+            for name in healed:
                 self._weather.pop(name, None)
         self.apply()
 
     def listing(self) -> list[str]:
-        """The active network faults, one per line."""
+        """Return a line for each active network fault."""
         rows = [f"{source} -> {target} lost" for source, target in sorted(self._cuts)]
         rows += [f"{name} unplugged" for name in sorted(self._isolated)]
         return rows + [
@@ -93,23 +98,28 @@ class Links:
         self._apply_weather(places)
 
     def _apply_cuts(self, places: dict[str, Place]) -> None:
+        """Add a black-hole neighbour entry for each cut whose ends both exist; remove stale entries."""
         wanted = {}
         for source, target in self._cuts:
-            begin, end = places.get(source), places.get(target)
-            if (begin or source == API) and (end or target == API):
-                wanted[source, target] = (begin.netns if begin else "", end.address if end else GATEWAY)
-        for cut, made in list(self._made.items()):
-            if wanted.get(cut) != made:
-                del self._made[cut]
+            sender = places.get(source)
+            receiver = places.get(target)
+            if (sender or source == API) and (receiver or target == API):
+                netns = sender.netns if sender else ""
+                address = receiver.address if receiver else GATEWAY
+                wanted[source, target] = (netns, address)
+        for cut, old_entry in list(self._neighbour_entries.items()):
+            if wanted.get(cut) != old_entry:
+                del self._neighbour_entries[cut]
                 # If the pod is gone, so are its namespace and the neighbour entry.
                 with contextlib.suppress(RuntimeError):
-                    _neighbour("del", *made)
-        for cut, todo in wanted.items():
-            if cut not in self._made:
-                _neighbour("replace", *todo, "lladdr", _NOBODY, "nud", "permanent")
-                self._made[cut] = todo
+                    _neighbour("del", *old_entry)
+        for cut, entry in wanted.items():
+            if cut not in self._neighbour_entries:
+                _neighbour("replace", *entry, "lladdr", _UNUSED_MAC, "nud", "permanent")
+                self._neighbour_entries[cut] = entry
 
     def _apply_weather(self, places: dict[str, Place]) -> None:
+        """Run a relay for each pod with latency or packet loss, and close the relays that are stale."""
         for name, (link, relay) in list(self._relays.items()):
             place = places.get(name)
             if name not in self._weather or place is None or place.link != link:
@@ -122,11 +132,13 @@ class Links:
                 link = places[name].link
                 self._relays[name] = (link, Relay(link, weather))
 
-    def _known(self, name: str, *, api: bool = True) -> None:
+    def _require_known(self, name: str, *, api: bool = True) -> None:
+        """Raise ValueError unless `name` is a pod on the network or, if `api` is true, the API server."""
         if name not in self._places() and not (api and name == API):
             raise ValueError(f"there is no pod {name!r} on the network")
 
 
-def _neighbour(verb: str, netns: str, address: str, *more: str) -> None:
-    where = ("-netns", netns) if netns else ()
-    run("ip", *where, "neigh", verb, address, "dev", "eth0" if netns else BRIDGE, *more)
+def _neighbour(verb: str, netns: str, address: str, *options: str) -> None:
+    """Run `ip neigh` in a pod's network namespace, or on the bridge if `netns` is ""."""
+    netns_flags = ("-netns", netns) if netns else ()
+    run("ip", *netns_flags, "neigh", verb, address, "dev", "eth0" if netns else BRIDGE, *options)

@@ -19,8 +19,9 @@ from hasteward_lab.programs import find
 _CONTROL = "global/pg_control"
 _SIGNALS = ("standby.signal", "recovery.signal", "backup_label")
 _SEGMENT = re.compile(r"[0-9A-F]{24}")
+#: The first column of a row in single-user mode, such as `1: mark = "before"  (typeid = 25, ...)`.
 _RESULT = re.compile(r'^\s*1: \w+ = "(.*)"\s+\(typeid', re.MULTILINE)
-_ONLY_HERE = (
+_REPLAY_SETTINGS = (
     "archive_mode=off",
     "ssl=off",
     "shared_buffers=16MB",
@@ -32,7 +33,7 @@ _ONLY_HERE = (
     "logging_collector=off",
     "log_min_messages=fatal",
 )
-_PATIENCE = 60
+_TIMEOUT_SECONDS = 60
 
 
 class UnreadableError(Exception):
@@ -49,7 +50,9 @@ class Look:
     def files(self, pgdata: Path) -> dict[str, list[str] | bool]:
         """List the signal files, timeline history files and WAL segments."""
         wal = pgdata / "pg_wal"
-        names = sorted(each.name for each in wal.iterdir()) if wal.is_dir() else []
+        names = []
+        if wal.is_dir():
+            names = sorted(path.name for path in wal.iterdir())
         return {
             "there": (pgdata / _CONTROL).exists(),
             "signals": [name for name in _SIGNALS if (pgdata / name).exists()],
@@ -58,12 +61,12 @@ class Look:
         }
 
     def control(self, pgdata: Path) -> dict[str, str]:
-        """What pg_controldata says, by its labels."""
-        done = self._run([str(self.programs / "pg_controldata"), "-D", str(pgdata)])
-        if done.returncode or b"CRC checksum does not match" in done.stdout + done.stderr:
-            said = (done.stderr or done.stdout).decode(errors="replace").strip()
-            raise UnreadableError(said.splitlines()[0] if said else "pg_controldata failed")
-        lines = done.stdout.decode(errors="replace").splitlines()
+        """Return the values of pg_controldata by label; raise UnreadableError on failure or a bad CRC."""
+        result = self._run([str(self.programs / "pg_controldata"), "-D", str(pgdata)])
+        if result.returncode or b"CRC checksum does not match" in result.stdout + result.stderr:
+            output = (result.stderr or result.stdout).decode(errors="replace").strip()
+            raise UnreadableError(output.splitlines()[0] if output else "pg_controldata failed")
+        lines = result.stdout.decode(errors="replace").splitlines()
         pairs = (line.partition(":") for line in lines)
         return {label.strip(): value.strip() for label, _, value in pairs}
 
@@ -73,12 +76,13 @@ class Look:
         folder = Path(tempfile.mkdtemp(dir=self.scratch))
         try:
             copy = folder / "pgdata"
-            self._copy(pgdata, copy)
-            return self._ask(copy, database, query)
+            self._copy_for_recovery(pgdata, copy)
+            return self._query_copy(copy, database, query)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
 
-    def _copy(self, pgdata: Path, copy: Path) -> None:
+    def _copy_for_recovery(self, pgdata: Path, copy: Path) -> None:
+        """Copy a data directory. A standby's copy is set up to replay its own WAL and then end recovery."""
         if not (pgdata / _CONTROL).exists():
             raise UnreadableError("there is no data directory")
         shutil.copytree(pgdata, copy, symlinks=False, ignore=shutil.ignore_patterns("postmaster.*"))
@@ -86,12 +90,15 @@ class Look:
         if (copy / "standby.signal").exists():
             (copy / "standby.signal").rename(copy / "recovery.signal")
             # A diverged standby has fetched the history of a timeline that its recovery cannot reach.
-            newest = max((path.name[:8] for path in copy.glob("pg_wal/" + "[0-9A-F]" * 24)), default="")
+            newest_timeline = max(
+                (path.name[:8] for path in copy.glob("pg_wal/" + "[0-9A-F]" * 24)), default=""
+            )
             for history in copy.glob("pg_wal/*.history"):
-                if history.stem > newest:
+                if history.stem > newest_timeline:
                     history.unlink()
 
-    def _ask(self, copy: Path, database: str, query: str) -> list[str]:
+    def _query_copy(self, copy: Path, database: str, query: str) -> list[str]:
+        """Run a query on the copy with a sandboxed single-user server, and return the first column."""
         # PostgreSQL refuses to run as root, which this process is in its user namespace.
         argv = [find("bwrap"), "--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/tmp"]
         passwd = copy.with_name("passwd")
@@ -99,14 +106,14 @@ class Look:
         argv += ["--ro-bind", str(passwd), "/etc/passwd"]
         argv += ["--bind", str(copy.parent), "/mnt", "--unshare-all", "--uid", "26", "--gid", "26"]
         argv += ["--die-with-parent", "--", str(self.programs / "postgres"), "--single", "-D", "/mnt/pgdata"]
-        for setting in _ONLY_HERE:
+        for setting in _REPLAY_SETTINGS:
             argv += ["-c", setting]
-        done = self._run([*argv, database], query.replace("\n", " ").encode() + b"\n")
-        if done.returncode:
-            said = done.stderr.decode(errors="replace").strip().splitlines()
-            telling = [line for line in said if re.search(r"\b(PANIC|FATAL|ERROR):", line)]
-            raise UnreadableError((telling or said or ["postgres failed"])[-1])
-        return _RESULT.findall(done.stdout.decode(errors="replace"))
+        result = self._run([*argv, database], query.replace("\n", " ").encode() + b"\n")
+        if result.returncode:
+            log_lines = result.stderr.decode(errors="replace").strip().splitlines()
+            errors = [line for line in log_lines if re.search(r"\b(PANIC|FATAL|ERROR):", line)]
+            raise UnreadableError((errors or log_lines or ["postgres failed"])[-1])
+        return _RESULT.findall(result.stdout.decode(errors="replace"))
 
     @staticmethod
     def _run(argv: list[str], stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
@@ -115,6 +122,6 @@ class Look:
             input=stdin,
             capture_output=True,
             check=False,
-            timeout=_PATIENCE,
+            timeout=_TIMEOUT_SECONDS,
             env={**os.environ, "LC_ALL": "C"},
         )

@@ -11,15 +11,15 @@ if TYPE_CHECKING:
 
 
 def closed(store: Store) -> set[str]:
-    """The names of the pods that a deny-all policy selects."""
-    found: set[str] = set()
+    """Return the names of the pods that a deny-all NetworkPolicy selects."""
+    isolated: set[str] = set()
     for policy in store.listing(POLICIES):
         spec = policy["spec"]
-        both = set(spec.get("policyTypes", ())) == {"Ingress", "Egress"}
-        if not both or spec.get("ingress") or spec.get("egress"):
+        covers_both_directions = set(spec.get("policyTypes", ())) == {"Ingress", "Egress"}
+        if not covers_both_directions or spec.get("ingress") or spec.get("egress"):
             continue
-        wanted = spec["podSelector"].get("matchLabels", {}).items()
+        selector = spec["podSelector"].get("matchLabels", {}).items()
         for pod in store.listing(PODS, policy["metadata"]["namespace"]):
-            if wanted <= pod["metadata"].get("labels", {}).items():
-                found.add(pod["metadata"]["name"])
-    return found
+            if selector <= pod["metadata"].get("labels", {}).items():
+                isolated.add(pod["metadata"]["name"])
+    return isolated

@@ -9,21 +9,23 @@ import time
 from pathlib import Path
 
 _SETTLES_WITHIN = 5.0
+#: Results of `state`: stopped, stopped by a tracer, zombie, dead, gone.
+_NOT_RUNNING = {"T", "t", "Z", "X", ""}
 
 
 def in_same_pod(pid: int) -> list[int]:
-    """All processes in the PID namespace of `pid`, starting with `pid`."""
+    """Return all processes in the PID namespace of `pid`, starting with `pid`."""
     namespace = Path(f"/proc/{pid}/ns/pid").stat().st_ino
-    found = []
+    pids = []
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if (folder / "ns/pid").stat().st_ino == namespace:
-                found.append(int(folder.name))
-    return sorted(found, key=lambda each: (each != pid, each))
+                pids.append(int(folder.name))
+    return sorted(pids, key=lambda other: (other != pid, other))
 
 
 def state(pid: int) -> str:
-    """The process state letter from /proc; empty if the process is gone."""
+    """Return the process state letter from /proc, or "" if the process is gone."""
     with contextlib.suppress(OSError, IndexError):
         return Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rsplit(")", 1)[1].split()[0]
     return ""
@@ -35,12 +37,12 @@ def freeze(pid: int) -> int:
     while True:
         # A process may fork between the scan and the signal, so repeat until all have stopped.
         pids = in_same_pod(pid)
-        moving = [each for each in pids if state(each) not in {"T", "t", "Z", "X", ""}]
-        if not moving:
+        running = [process for process in pids if state(process) not in _NOT_RUNNING]
+        if not running:
             return len(pids)
         if time.monotonic() > deadline:
-            raise RuntimeError(f"{len(moving)} processes do not stop")
-        _signal(moving, signal.SIGSTOP)
+            raise RuntimeError(f"{len(running)} processes do not stop")
+        _signal(running, signal.SIGSTOP)
         time.sleep(0.005)
 
 
@@ -52,7 +54,7 @@ def thaw(pid: int) -> int:
 
 
 def frozen(pid: int) -> bool:
-    """Whether the first process of a pod is stopped."""
+    """Return whether `pid`, the first process of a pod, is stopped."""
     return state(pid) in {"T", "t"}
 
 

@@ -15,10 +15,14 @@ from dataclasses import dataclass
 
 from hasteward_lab.kubelet.network import BRIDGE, run
 
-_SOL_PACKET, _PACKET_VNET_HDR, _ETH_P_ALL, _OUTGOING = 263, 15, 0x0003, 4
+# Linux constants; see packet(7).
+_SOL_PACKET = 263
+_PACKET_VNET_HDR = 15
+_ETH_P_ALL = 0x0003
+_PACKET_OUTGOING = 4
 # A GSO frame is at most 64 KiB and its headers.
-_FRAME = 70_000
-_BATCH = 64
+_MAX_FRAME_BYTES = 70_000
+_FRAMES_PER_BATCH = 64
 
 
 @dataclass(frozen=True)
@@ -35,12 +39,13 @@ class Weather:
             raise ValueError("loss is a fraction, 0 to 1")
 
 
-def _socket(link: str) -> socket.socket:
-    found = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL))
-    found.setsockopt(_SOL_PACKET, _PACKET_VNET_HDR, 1)
-    found.bind((link, 0))
-    found.settimeout(0)
-    return found
+def _open_raw_socket(link: str) -> socket.socket:
+    """Open a non-blocking raw socket for all frames on a network interface."""
+    raw_socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL))
+    raw_socket.setsockopt(_SOL_PACKET, _PACKET_VNET_HDR, 1)
+    raw_socket.bind((link, 0))
+    raw_socket.settimeout(0)
+    return raw_socket
 
 
 class Relay:
@@ -48,28 +53,31 @@ class Relay:
 
     def __init__(self, link: str, weather: Weather) -> None:
         self._link = link
-        self._ours = f"r{link}"
+        self._relay_link = f"r{link}"
         self.weather = weather
         # A fixed seed makes the losses reproducible.
         self._random = random.Random(0)  # noqa: S311 - not for security
-        run("ip", "link", "add", "name", self._ours, "type", "veth", "peer", "name", f"s{link}")
+        run("ip", "link", "add", "name", self._relay_link, "type", "veth", "peer", "name", f"s{link}")
         # This end only forwards: it must not answer ARP for the bridge's address.
-        run("ip", "link", "set", "dev", self._ours, "arp", "off", "up")
+        run("ip", "link", "set", "dev", self._relay_link, "arp", "off", "up")
         run("ip", "link", "set", "dev", f"s{link}", "master", BRIDGE, "up")
         run("ip", "link", "set", "dev", link, "arp", "off", "nomaster")
-        self._pod, self._bridge = _socket(link), _socket(self._ours)
+        self._pod = _open_raw_socket(link)
+        self._bridge = _open_raw_socket(self._relay_link)
         loop = asyncio.get_running_loop()
-        loop.add_reader(self._pod, self._carry, self._pod, self._bridge)
-        loop.add_reader(self._bridge, self._carry, self._bridge, self._pod)
+        loop.add_reader(self._pod, self._forward, self._pod, self._bridge)
+        loop.add_reader(self._bridge, self._forward, self._bridge, self._pod)
 
-    def _carry(self, source: socket.socket, target: socket.socket) -> None:
+    def _forward(self, source: socket.socket, target: socket.socket) -> None:
+        """Forward a batch of incoming frames to `target`, with the configured loss and latency."""
         loop = asyncio.get_running_loop()
-        for _ in range(_BATCH):
+        for _ in range(_FRAMES_PER_BATCH):
             try:
-                frame, where = source.recvfrom(_FRAME)
+                frame, address = source.recvfrom(_MAX_FRAME_BYTES)
             except OSError:
                 return
-            if where[2] == _OUTGOING or self._random.random() < self.weather.loss:
+            packet_type = address[2]
+            if packet_type == _PACKET_OUTGOING or self._random.random() < self.weather.loss:
                 continue
             loop.call_later(self.weather.latency, self._send, target, frame)
 
@@ -82,11 +90,11 @@ class Relay:
     def close(self) -> None:
         """Put the pod's link back on the bridge."""
         loop = asyncio.get_running_loop()
-        for each in (self._pod, self._bridge):
-            loop.remove_reader(each)
-            each.close()
+        for raw_socket in (self._pod, self._bridge):
+            loop.remove_reader(raw_socket)
+            raw_socket.close()
         for argv in (
-            ("link", "del", self._ours),
+            ("link", "del", self._relay_link),
             ("link", "set", "dev", self._link, "arp", "on", "master", BRIDGE),
         ):
             # The pod, and with it the link, may be gone already.

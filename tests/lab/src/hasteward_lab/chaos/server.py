@@ -40,14 +40,14 @@ class ChaosServer:
         self._kubelet = kubelet
         self._volumes = volumes
         self.links = Links(self._places, lambda: closed(store))
-        self._last: dict[tuple[str, str], Json] = {}
+        self._last_known_pods: dict[tuple[str, str], Json] = {}
         self.files = Files(volumes, self._pod, folder / "kept")
         self.look = Look(programs, folder / "look")
-        store.on_change(self._changed)
+        store.on_change(self._on_change)
 
     def endpoints(self) -> dict[str, Callable[[Json], Awaitable[Any]]]:
-        """The calls by path below `/lab/`."""
-        moves: dict[str, Callable[..., Any]] = {
+        """Return the fault injection endpoints, by path under `/lab/`."""
+        handlers: dict[str, Callable[..., Any]] = {
             "freeze": self._freeze,
             "thaw": self._thaw,
             "partition": self._partition,
@@ -67,7 +67,7 @@ class ChaosServer:
             "replay": self._replay,
             "digests": self._digests,
         }
-        return {f"chaos/{name}": _endpoint(move) for name, move in moves.items()}
+        return {f"chaos/{name}": _endpoint(handler) for name, handler in handlers.items()}
 
     def _freeze(self, namespace: str, pod: str) -> Json:
         return {"processes": processes.freeze(self._running(namespace, pod).pid)}
@@ -98,8 +98,8 @@ class ChaosServer:
     def _corrupt(
         self, namespace: str, pod: str, path: str, offset: int = 0, length: int = 0, how: str = "zero"
     ) -> Json:
-        done = self.files.corrupt(namespace, pod, path, offset=offset, length=length, how=how)
-        return {"bytes": done}
+        damaged_bytes = self.files.corrupt(namespace, pod, path, offset=offset, length=length, how=how)
+        return {"bytes": damaged_bytes}
 
     def _lose(self, namespace: str, pod: str, pattern: str) -> Json:
         return {"names": self.files.lose(namespace, pod, pattern)}
@@ -114,21 +114,22 @@ class ChaosServer:
         return {"mended": self.files.mend(namespace, pod)}
 
     async def _server(self, namespace: str, pod: str) -> Json:
-        seen = {"there": False, "runs": False, "frozen": False, "answers": False}
+        """Report whether the pod exists, its container runs or is frozen, and its database answers."""
+        state = {"there": False, "runs": False, "frozen": False, "answers": False}
         if self._store.find(PODS, namespace, pod) is None:
-            return seen
-        seen["there"] = True
+            return state
+        state["there"] = True
         try:
             running = self._running(namespace, pod)
         except (ValueError, ApiError):
-            return seen
+            return state
         frozen = processes.frozen(running.pid)
-        seen.update(runs=True, frozen=frozen)
+        state.update(runs=True, frozen=frozen)
         if not frozen:
             container = self._pod(namespace, pod)["spec"]["containers"][0]["name"]
-            done = await running.run(_PING.get(container, ["pg_isready", "-q", "-t", "2"]))
-            seen["answers"] = done.returncode == 0
-        return seen
+            ping = await running.run(_PING.get(container, ["pg_isready", "-q", "-t", "2"]))
+            state["answers"] = ping.returncode == 0
+        return state
 
     def _log(self, namespace: str, pod: str, *, previous: bool = False) -> Json:
         path = self._kubelet.log_file(namespace, pod, previous=previous)
@@ -138,11 +139,11 @@ class ChaosServer:
         return {**self.look.files(self._pgdata(namespace, pod))}
 
     async def _control(self, namespace: str, pod: str) -> Json:
-        return await _readable(self.look.control, self._pgdata(namespace, pod))
+        return await _read_in_thread(self.look.control, self._pgdata(namespace, pod))
 
     async def _replay(self, namespace: str, pod: str, query: str, database: str = "postgres") -> Json:
         pgdata = self._pgdata(namespace, pod)
-        return await _readable(lambda: {"rows": self.look.replay(pgdata, database, query)})
+        return await _read_in_thread(lambda: {"rows": self.look.replay(pgdata, database, query)})
 
     async def _digests(self, namespace: str) -> Json:
         claims = digests.paths(self._store, self._volumes, namespace)
@@ -152,9 +153,9 @@ class ChaosServer:
         return self.files.resolve(namespace, pod, ".")
 
     def _pod(self, namespace: str, name: str) -> Json:
-        """The pod, or its last known state: its volumes can outlive it."""
-        found = self._store.find(PODS, namespace, name) or self._last.get((namespace, name))
-        return found or self._store.get(PODS, namespace, name)
+        """Return the pod, or its last known state if it was deleted: its volumes can outlive it."""
+        pod = self._store.find(PODS, namespace, name) or self._last_known_pods.get((namespace, name))
+        return pod or self._store.get(PODS, namespace, name)
 
     def _running(self, namespace: str, pod: str) -> RunningContainer:
         running = self._kubelet.worker(namespace, pod).running
@@ -163,12 +164,13 @@ class ChaosServer:
         return running
 
     def _places(self) -> dict[str, Place]:
+        """Return the network namespace, address and link of each pod, by pod name."""
         network = self._kubelet.network
         return {
             name: Place(name, address, network.link(name)) for name, address in network.addresses().items()
         }
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
         """Reapply network faults and policies when a pod or a policy changes."""
         if event.resource == POLICIES:
             asyncio.get_running_loop().call_soon(self.links.apply)
@@ -176,33 +178,38 @@ class ChaosServer:
             return
         if event.after is not None:
             meta = event.after["metadata"]
-            self._last[meta["namespace"], meta["name"]] = event.after
+            self._last_known_pods[meta["namespace"], meta["name"]] = event.after
         if self.links.listing() or self.links.closed():
-            before, after = (_address(each) for each in (event.before, event.after))
-            if before != after:
+            has_new_address = _pod_ip(event.before) != _pod_ip(event.after)
+            if has_new_address:
                 asyncio.get_running_loop().call_soon(self.links.apply)
 
 
-def _address(pod: Json | None) -> str:
+def _pod_ip(pod: Json | None) -> str:
     return str((pod or {}).get("status", {}).get("podIP", ""))
 
 
-def _endpoint(move: Callable[..., Any]) -> Callable[[Json], Awaitable[Any]]:
+def _endpoint(handler: Callable[..., Any]) -> Callable[[Json], Awaitable[Any]]:
+    """Wrap a sync or async handler as an endpoint that takes its keyword arguments from the body.
+
+    Wrong arguments and expected errors are answered with status 400.
+    """
+
     async def serve(body: Json) -> Any:
         try:
-            inspect.signature(move).bind(**body)
+            inspect.signature(handler).bind(**body)
         except TypeError as error:
             raise ApiError(400, str(error)) from None
         try:
-            done = move(**body)
-            return await done if inspect.isawaitable(done) else done
+            result = handler(**body)
+            return await result if inspect.isawaitable(result) else result
         except (ValueError, OSError, RuntimeError) as error:
             raise ApiError(400, str(error)) from None
 
     return serve
 
 
-async def _readable(read: Callable[..., Json], *arguments: Any) -> Json:
+async def _read_in_thread(read: Callable[..., Json], *arguments: Any) -> Json:
     """Run a slow `read` in a thread; returns its result, or the reason why it failed."""
     try:
         return {"readable": True, **await asyncio.to_thread(read, *arguments)}

@@ -16,7 +16,7 @@ STREAMING = "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming
 
 
 def path_of(lab: Lab, name: str) -> str:
-    """The API's path of an object: `cluster`, `cluster/status`, or a core one as `pods/pg-1`."""
+    """Return the API path for a scenario's name: `cluster`, `cluster/status`, `statefulset`, `pods/pg-1`."""
     head, _, rest = name.partition("/")
     if head == "cluster":
         return f"{lab.cluster_path}/{rest}" if rest else lab.cluster_path
@@ -26,7 +26,7 @@ def path_of(lab: Lab, name: str) -> str:
 
 
 def holds(lab: Lab, condition: Condition) -> bool:
-    """Say whether a condition is true now; a member that cannot be asked makes it false."""
+    """Return whether a condition is true now; it is false if a member cannot be queried."""
     kind, wanted = condition.chosen
     try:
         return bool(_CONDITIONS[kind](lab, wanted))
@@ -38,29 +38,29 @@ def proven(lab: Lab, fact: Fact) -> str:
     """Check a fact; returns "" if it holds, otherwise what was found instead."""
     kind, wanted = fact.chosen
     if kind == "says":
-        return "" if _says(lab, wanted) else f"{wanted.match!r} was never said"
+        return "" if _log_matches(lab, wanted) else f"{wanted.match!r} was never said"
     if kind == "condition":
-        return "" if _conditions(lab, wanted) else f"the conditions are not {wanted}"
+        return "" if _has_conditions(lab, wanted) else f"the conditions are not {wanted}"
     try:
-        found = _value(lab, wanted) if kind == "value" else _LOOKS[kind](lab, wanted)
+        actual = _object_value(lab, wanted) if kind == "value" else _FACT_READERS[kind](lab, wanted)
     except LabError as error:
-        found = str(error)
-    return "" if found == wanted.equals else f"found {found!r}, not {wanted.equals!r}"
+        actual = str(error)
+    return "" if actual == wanted.equals else f"found {actual!r}, not {wanted.equals!r}"
 
 
 def is_streaming(lab: Lab, member: str) -> bool:
-    """Whether a member reports that it is streaming WAL."""
+    """Return whether a member reports that it is streaming WAL."""
     return lab.psql(member, STREAMING) == "1"
 
 
 def is_ready(lab: Lab, member: str) -> bool:
-    """Say whether a pod is Ready."""
-    rows = lab.pod(member).get("status", {}).get("conditions", [])
-    return any(row["type"] == "Ready" and row["status"] == "True" for row in rows)
+    """Return whether a member's pod is Ready."""
+    conditions = lab.pod(member).get("status", {}).get("conditions", [])
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
 
 
 def at(data: Any, path: str) -> Any:
-    """What is at a dotted path; None when there is nothing. `\\.` is a dot in a key."""
+    r"""Return the value at a dotted path in JSON data, or None. `\.` stands for a dot within a key."""
     for part in re.split(r"(?<!\\)\.", path):
         key = part.replace("\\.", ".")
         if isinstance(data, list):
@@ -70,23 +70,24 @@ def at(data: Any, path: str) -> Any:
     return data
 
 
-def _value(lab: Lab, wanted: Value) -> Any:
+def _object_value(lab: Lab, wanted: Value) -> Any:
     return at(lab.client.call("GET", path_of(lab, wanted.object)), wanted.path)
 
 
-def _says(lab: Lab, wanted: Words) -> bool:
-    said = lab.chaos.log(wanted.pod, previous=wanted.previous)
-    return re.search(wanted.match, said) is not None
+def _log_matches(lab: Lab, wanted: Words) -> bool:
+    log = lab.chaos.log(wanted.pod, previous=wanted.previous)
+    return re.search(wanted.match, log) is not None
 
 
-def _caught(lab: Lab, wanted: Caught) -> bool:
+def _has_caught_up(lab: Lab, wanted: Caught) -> bool:
+    """Return whether `wanted.pod` has replayed everything that its upstream `wanted.up` has written."""
     if lab.part == "mariadb":
         return galera.caught_up(lab, wanted.pod, wanted.up)
     end = lab.psql(wanted.up, "SELECT pg_current_wal_lsn()")
     return lab.psql(wanted.pod, f"SELECT pg_last_wal_replay_lsn() >= '{end}'") == "t"
 
 
-def _script(lab: Lab, wanted: Answer) -> str:
+def _script_output(lab: Lab, wanted: Answer) -> str:
     done = lab.exec(wanted.pod, ["sh", "-c", wanted.query])
     return (done.stdout + done.stderr).decode(errors="replace").strip()
 
@@ -97,32 +98,38 @@ def ask(lab: Lab, pod: str, sql: str) -> str:
 
 
 def _galera_file(lab: Lab, wanted: Answer) -> str:
-    """`grastate` as `uuid seqno flag` (`zero` and `own` for the UUID), `view`, `bootstrap`, or `position`."""
+    """Describe a Galera member's state on disk, in the form that scenario files compare with.
+
+    `wanted.query` is `grastate`, `view`, `bootstrap` or `position`. For `grastate` the result is "UUID SEQNO
+    SAFE_TO_BOOTSTRAP" with the UUID reduced to `zero` or `own`, such as "own -1 0".
+    """
     if wanted.query == "position":
         return str(hand.position(lab, wanted.pod)[1])
-    found = hand.state(lab, wanted.pod)[wanted.query]
-    if not isinstance(found, dict):
-        return str(found).lower()
-    owner = "zero" if found["uuid"] == ZERO else "own"
-    return f"{owner} {found['seqno']} {int(found['safeToBootstrap'])}"
+    state = hand.state(lab, wanted.pod)[wanted.query]
+    if not isinstance(state, dict):
+        return str(state).lower()
+    uuid_kind = "zero" if state["uuid"] == ZERO else "own"
+    return f"{uuid_kind} {state['seqno']} {int(state['safeToBootstrap'])}"
 
 
-def _conditions(lab: Lab, wanted: dict[str, str]) -> bool:
+def _has_conditions(lab: Lab, wanted: dict[str, str]) -> bool:
+    """Return whether each condition of the MariaDB object, by type, has the wanted status."""
     return all(hand.condition(lab, kind) == value for kind, value in wanted.items())
 
 
 def _files(lab: Lab, wanted: Answer) -> str:
+    """Return the entry `wanted.query` of the summary of a member's data directory, as text."""
     if lab.part == "mariadb":
         return _galera_file(lab, wanted)
-    found = lab.chaos.files(wanted.pod)[wanted.query]
-    return " ".join(found) if isinstance(found, list) else str(found).lower()
+    entry = lab.chaos.files(wanted.pod)[wanted.query]
+    return " ".join(entry) if isinstance(entry, list) else str(entry).lower()
 
 
-_LOOKS: dict[str, Any] = {
+_FACT_READERS: dict[str, Any] = {
     "answer": lambda lab, wanted: ask(lab, wanted.pod, wanted.query),
     "control": lambda lab, wanted: lab.chaos.control(wanted.pod).get(wanted.query, ""),
     "files": _files,
-    "script": _script,
+    "script": _script_output,
 }
 _CONDITIONS: dict[str, Any] = {
     "ready": lambda lab, names: all(is_ready(lab, name) for name in names),
@@ -130,11 +137,11 @@ _CONDITIONS: dict[str, Any] = {
     "streaming": lambda lab, names: all(is_streaming(lab, name) for name in names),
     "not_streaming": lambda lab, names: not any(is_streaming(lab, name) for name in names),
     "down": lambda lab, names: all(not lab.chaos.server(name)["answers"] for name in names),
-    "caught": _caught,
+    "caught": _has_caught_up,
     "answer": lambda lab, wanted: ask(lab, wanted.pod, wanted.query) == wanted.equals,
     "wsrep": lambda lab, wanted: all(hand.told(lab, name) == word for name, word in wanted.items()),
-    "condition": _conditions,
+    "condition": _has_conditions,
     "reason": lambda lab, words: words in hand.condition(lab, "Ready", "message"),
-    "value": lambda lab, wanted: _value(lab, wanted) == wanted.equals,
-    "says": _says,
+    "value": lambda lab, wanted: _object_value(lab, wanted) == wanted.equals,
+    "says": _log_matches,
 }

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _SERVING = ("Synced", "Donor")
 SCHEMA, TABLE = "lab", "ledger"
-_LEDGER = (
+_CREATE_LEDGER = (
     f"CREATE DATABASE IF NOT EXISTS {SCHEMA}; USE {SCHEMA}; CREATE TABLE IF NOT EXISTS {TABLE} "
     "(id bigint AUTO_INCREMENT PRIMARY KEY, mark varchar(60) NOT NULL, n int NOT NULL)"
 )
@@ -26,13 +26,14 @@ _MARKS = f"SELECT DISTINCT mark FROM {SCHEMA}.{TABLE} ORDER BY 1"  # noqa: S608 
 def write(lab: Lab, wanted: Write) -> None:
     """Commit rows under a mark."""
     rows = f"SELECT '{wanted.mark}', seq FROM seq_1_to_{wanted.rows}"  # noqa: S608 - the mark's pattern is checked
-    lab.mariadb(wanted.pod, f"{_LEDGER}; INSERT INTO {TABLE} (mark, n) {rows}")
+    lab.mariadb(wanted.pod, f"{_CREATE_LEDGER}; INSERT INTO {TABLE} (mark, n) {rows}")
 
 
 def caught_up(lab: Lab, pod: str, up: str) -> bool:
-    """Say whether a member has applied all that another has committed."""
-    seen, goal = (hand.wsrep(lab, name) for name in (pod, up))
-    return int(seen["last_committed"]) >= int(goal["last_committed"])
+    """Return whether `pod` has applied everything that the member `up` has committed."""
+    follower = hand.wsrep(lab, pod)
+    upstream = hand.wsrep(lab, up)
+    return int(follower["last_committed"]) >= int(upstream["last_committed"])
 
 
 @dataclass(frozen=True)
@@ -46,37 +47,37 @@ class Truth:
 
 
 def member(lab: Lab, name: str) -> Truth:
-    """Look at one member: by SQL where its server answers, else in a recovered copy of its files."""
-    seen = lab.chaos.server(name)
-    if not seen["there"]:
-        return Truth("missing", ready=False, wsrep="", marks=_recovered(lab, name))
+    """Return a member's true state: by SQL if its server answers, else from a recovered copy of its files."""
+    state = lab.chaos.server(name)
+    if not state["there"]:
+        return Truth("missing", ready=False, wsrep="", marks=_recovered_marks(lab, name))
     ready = is_ready(lab.pod(name))
-    if seen["frozen"] or not seen["answers"]:
-        server = "frozen" if seen["frozen"] else "down"
-        return Truth(server, ready, "", _recovered(lab, name))
-    return Truth("up", ready, hand.told(lab, name), _asked(lab, name))
+    if state["frozen"] or not state["answers"]:
+        server = "frozen" if state["frozen"] else "down"
+        return Truth(server, ready, "", _recovered_marks(lab, name))
+    return Truth("up", ready, hand.told(lab, name), _queried_marks(lab, name))
 
 
 def differences(lab: Lab, expect: Expect) -> list[str]:
-    """How the lab differs from the expectation, one line each."""
-    found = {name: member(lab, name) for name in expect.members}
-    verdicts = {name: verdict(name, found) for name in found}
-    rows = [
-        row
-        for name, wanted in expect.members.items()
-        for row in _compare(name, wanted, found[name], verdicts[name])
-    ]
-    holders = holders_of(found)
+    """Return a line for each way in which the lab differs from the expectation."""
+    members = {name: member(lab, name) for name in expect.members}
+    assessments = {name: verdict(name, members) for name in members}
+    mismatches = []
+    for name, wanted in expect.members.items():
+        mismatches += _compare(name, wanted, members[name], assessments[name])
+    holders = holders_of(members)
     if holders != set(expect.newest):
-        rows.append(f"all commits are on {sorted(holders) or 'nobody'}, not on {expect.newest or 'nobody'}")
-    return rows + _authority(expect, found, holders)
+        mismatches.append(
+            f"all commits are on {sorted(holders) or 'nobody'}, not on {expect.newest or 'nobody'}"
+        )
+    return mismatches + _check_authority(expect, members, holders)
 
 
 def holders_of(found: dict[str, Truth]) -> set[str]:
-    """The members that have every commit any readable member has."""
+    """Return the members that have every commit that any readable member has."""
     readable = {name: truth.marks for name, truth in found.items() if truth.marks is not None}
-    every = frozenset[str]().union(*readable.values())
-    return {name for name, marks in readable.items() if marks == every}
+    all_marks = frozenset[str]().union(*readable.values())
+    return {name for name, marks in readable.items() if marks == all_marks}
 
 
 def verdict(name: str, found: dict[str, Truth]) -> str:
@@ -84,56 +85,59 @@ def verdict(name: str, found: dict[str, Truth]) -> str:
     truth = found[name]
     if truth.marks is None:
         return "unreadable"
-    others = [row.marks for other, row in found.items() if other != name and row.marks is not None]
-    every = truth.marks.union(*others)
-    if truth.marks == every:
+    other_marks = [peer.marks for other, peer in found.items() if other != name and peer.marks is not None]
+    all_marks = truth.marks.union(*other_marks)
+    if truth.marks == all_marks:
         return "healthy" if truth.wsrep.startswith(_SERVING) else "stopped"
     if not truth.marks:
         return "empty"
     # It lacks commits: it is only behind if another member has a superset of its marks.
-    whole = any(row == every for row in others)
-    return "behind" if whole or any(truth.marks < row for row in others) else "diverged"
+    has_superset = any(marks == all_marks or truth.marks < marks for marks in other_marks)
+    return "behind" if has_superset else "diverged"
 
 
-def _asked(lab: Lab, name: str) -> frozenset[str] | None:
+def _queried_marks(lab: Lab, name: str) -> frozenset[str] | None:
+    """Read a member's marks by SQL, falling back to a recovered copy of its files; None if unreadable."""
     with contextlib.suppress(LabError):
         return frozenset(lab.mariadb(name, f"SET wsrep_dirty_reads=ON; {_MARKS}").splitlines())
-    return _recovered(lab, name)
+    return _recovered_marks(lab, name)
 
 
-def _recovered(lab: Lab, name: str) -> frozenset[str] | None:
+def _recovered_marks(lab: Lab, name: str) -> frozenset[str] | None:
+    """Read a member's marks from a recovered copy of its files; return None if they are unreadable."""
     try:
         return frozenset(hand.rows(lab, name, SCHEMA, TABLE, "mark"))
     except LabError:
         return None
 
 
-def _compare(name: str, wanted: Member, found: Truth, word: str) -> list[str]:
-    rows = []
-    told = {"server": found.server, "ready": found.ready, "wsrep": found.wsrep, "verdict": word}
-    for field in sorted(wanted.model_fields_set & set(told)):
+def _compare(name: str, wanted: Member, truth: Truth, assessment: str) -> list[str]:
+    """Return a line for each field that the scenario specifies and in which the member differs."""
+    mismatches = []
+    actual = {"server": truth.server, "ready": truth.ready, "wsrep": truth.wsrep, "verdict": assessment}
+    for field in sorted(wanted.model_fields_set & set(actual)):
         expected = getattr(wanted, field)
-        if expected != told[field]:
-            rows.append(f"{name}: {field} is {told[field]!r}, not {expected!r}")
+        if expected != actual[field]:
+            mismatches.append(f"{name}: {field} is {actual[field]!r}, not {expected!r}")
     if wanted.marks is not None:
-        marks = "unreadable" if found.marks is None else sorted(found.marks)
+        marks = "unreadable" if truth.marks is None else sorted(truth.marks)
         expected = wanted.marks if isinstance(wanted.marks, str) else sorted(wanted.marks)
         if marks != expected:
-            rows.append(f"{name}: marks are {marks!r}, not {expected!r}")
-    return rows
+            mismatches.append(f"{name}: marks are {marks!r}, not {expected!r}")
+    return mismatches
 
 
-def _authority(expect: Expect, found: dict[str, Truth], holders: set[str]) -> list[str]:
+def _check_authority(expect: Expect, members: dict[str, Truth], holders: set[str]) -> list[str]:
     """Check the expected authority against the data, as a tool with full knowledge would judge it."""
-    unread = [name for name, truth in found.items() if truth.marks is None]
-    serving = {name for name, truth in found.items() if truth.wsrep.startswith(_SERVING)}
+    unreadable = [name for name, truth in members.items() if truth.marks is None]
+    serving = {name for name, truth in members.items() if truth.wsrep.startswith(_SERVING)}
     fits = {
-        "provable": bool(holders) and not unread and (not serving or bool(serving & holders)),
+        "provable": bool(holders) and not unreadable and (not serving or bool(serving & holders)),
         "leader_not_primary": bool(holders) and bool(serving) and not serving & holders,
         "diverged": not holders,
-        "undeterminable": bool(unread),
+        "undeterminable": bool(unreadable),
     }
     if fits[expect.authority]:
         return []
-    told = f"all {sorted(holders)}, serving {sorted(serving)}, unread {unread}"
-    return [f"authority cannot be {expect.authority}: {told}"]
+    evidence = f"all {sorted(holders)}, serving {sorted(serving)}, unread {unreadable}"
+    return [f"authority cannot be {expect.authority}: {evidence}"]

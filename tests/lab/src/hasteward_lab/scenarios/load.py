@@ -16,16 +16,26 @@ from hasteward_lab.state import LabError
 
 
 def _files(engine: str | None) -> Iterator[Traversable]:
+    """Yield the scenario files of an engine, or of all engines for None."""
     root = resources.files("hasteward_lab.scenarios").joinpath("data")
     folders = {"cnpg": root, "galera": root.joinpath("galera")}
     for name, folder in folders.items():
         if engine in {None, name}:
-            rows = [each for each in folder.iterdir() if each.name.endswith(".yaml")]
-            yield from sorted(rows, key=lambda each: each.name)
+            files = [file for file in folder.iterdir() if file.name.endswith(".yaml")]
+            yield from sorted(files, key=lambda file: file.name)
+
+
+def _describe_errors(error: ValidationError) -> str:
+    """Format validation errors on one line, such as "steps.0.write.pod: Field required"."""
+    problems = []
+    for detail in error.errors():
+        location = ".".join(map(str, detail["loc"])) or "all"
+        problems.append(f"{location}: {detail['msg']}")
+    return "; ".join(problems)
 
 
 def parse(text: str, source: str) -> Scenario:
-    """Read one scenario; LabError with file and place when it is not one."""
+    """Parse the scenario file named `source`; raise LabError with file and location if it is invalid."""
     try:
         data: Any = yaml.safe_load(text)
     except yaml.YAMLError as error:
@@ -33,29 +43,26 @@ def parse(text: str, source: str) -> Scenario:
     if not isinstance(data, dict):
         raise LabError(f"{source}: a scenario is a mapping")
     try:
-        found = Scenario.model_validate(data)
+        parsed = Scenario.model_validate(data)
     except ValidationError as error:
-        rows = (
-            "{}: {}".format(".".join(map(str, row["loc"])) or "all", row["msg"]) for row in error.errors()
-        )
-        raise LabError(f"{source}: {'; '.join(rows)}") from None
+        raise LabError(f"{source}: {_describe_errors(error)}") from None
     known = {action.name: action for action in ACTIONS}
-    for number, step in enumerate(found.steps):
+    for number, step in enumerate(parsed.steps):
         if step.do is not None and step.do.get("action") not in known:
             raise LabError(f"{source}: steps.{number}.do: no action {step.do.get('action')!r}")
-    if source.removesuffix(".yaml") != found.name:
-        raise LabError(f"{source}: holds a scenario called {found.name!r}")
-    return found
+    if source.removesuffix(".yaml") != parsed.name:
+        raise LabError(f"{source}: holds a scenario called {parsed.name!r}")
+    return parsed
 
 
 def all_scenarios(engine: str | None = "cnpg") -> list[Scenario]:
-    """Every scenario of an engine, by name; None means of all."""
-    return [parse(each.read_text(encoding="utf-8"), each.name) for each in _files(engine)]
+    """Load the scenarios of an engine in order of name, or those of all engines for None."""
+    return [parse(file.read_text(encoding="utf-8"), file.name) for file in _files(engine)]
 
 
 def scenario(name: str) -> Scenario:
-    """The scenario of a name; LabError when there is none."""
-    for each in _files(None):
-        if each.name == f"{name}.yaml":
-            return parse(each.read_text(encoding="utf-8"), each.name)
+    """Load the scenario with this name, or raise LabError."""
+    for file in _files(None):
+        if file.name == f"{name}.yaml":
+            return parse(file.read_text(encoding="utf-8"), file.name)
     raise LabError(f"there is no scenario {name!r}: `hasteward lab scenarios` lists them")

@@ -24,7 +24,7 @@ class _OneOf(_Model):
     """Exactly one of the fields is given: a mapping with one key."""
 
     @model_validator(mode="after")
-    def _one(self) -> Self:
+    def _require_one_choice(self) -> Self:
         if len(self.model_fields_set) != 1:
             raise ValueError(f"give exactly one of: {', '.join(type(self).model_fields)}")
         return self
@@ -81,7 +81,7 @@ class Create(_Model):
 
 
 class Value(_Model):
-    """A dotted path into an object and what is there."""
+    """A dotted path into an API object, and the value expected there."""
 
     object: str = "cluster"
     path: str
@@ -89,7 +89,7 @@ class Value(_Model):
 
 
 class Answer(_Model):
-    """A query and the one answer it gives."""
+    """A query to a member, and its expected result."""
 
     pod: str
     query: str
@@ -105,14 +105,14 @@ class Words(_Model):
 
 
 class Caught(_Model):
-    """A member has replayed all that another has written so far."""
+    """The condition that `pod` has replayed everything that its upstream `up` has written so far."""
 
     pod: str
     up: str
 
 
 class Condition(_OneOf):
-    """Something to wait for."""
+    """A condition that a step can wait for."""
 
     ready: list[str] | None = None
     not_ready: list[str] | None = None
@@ -144,7 +144,7 @@ class Copy(_Model):
 
 
 class Put(_Model):
-    """Write a file on a member's claim, from outside: the member need not run."""
+    """Write a file on a member's PVC from the host; the member need not run."""
 
     pod: str
     path: str
@@ -152,7 +152,7 @@ class Put(_Model):
 
 
 class Edit(_Model):
-    """Replace a text in a file on a member's claim, from outside."""
+    """Replace a text in a file on a member's PVC from the host."""
 
     pod: str
     path: str
@@ -215,7 +215,7 @@ class Fact(_Model):
     condition: dict[str, str] | None = None
 
     @model_validator(mode="after")
-    def _one(self) -> Self:
+    def _require_one_choice(self) -> Self:
         if len(self.model_fields_set) != 2:
             raise ValueError("a fact has a claim and exactly one look that proves it")
         return self
@@ -239,7 +239,7 @@ class Expect(_Model):
 
 
 class Scenario(_Model):
-    """A broken cluster."""
+    """The steps that break a cluster, and the state expected afterwards."""
 
     name: str = Field(pattern=r"^[a-z][a-z0-9-]{2,60}$")
     title: str
@@ -261,10 +261,13 @@ class Scenario(_Model):
         return f"{self.title} ({self.source})" if self.source else self.title
 
     @model_validator(mode="after")
-    def _members_exist(self) -> Self:
-        strange = (set(self.expect.members) | set(self.expect.newest)) - set(self.names)
-        if strange:
-            raise ValueError(f"expect names no member of this cluster: {', '.join(sorted(strange))}")
+    def _check_expected_members(self) -> Self:
+        """Require `expect` to cover exactly the members, and not to reseed the only member with all
+        commits.
+        """
+        unknown = (set(self.expect.members) | set(self.expect.newest)) - set(self.names)
+        if unknown:
+            raise ValueError(f"expect names no member of this cluster: {', '.join(sorted(unknown))}")
         missing = set(self.names) - set(self.expect.members)
         if missing:
             raise ValueError(f"expect says nothing of {', '.join(sorted(missing))}")

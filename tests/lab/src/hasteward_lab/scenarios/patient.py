@@ -27,39 +27,44 @@ def patient_of(scenario: Scenario, folder: Path) -> Iterator[tuple[Lab, Patient]
     External faults (a partition, an operator that is down) stay active; remove those that no command can fix
     before walking.
     """
-    own = Path(tempfile.mkdtemp(dir=folder))
+    home = Path(tempfile.mkdtemp(dir=folder))
     is_galera = scenario.engine == "galera"
-    look = galera.member if is_galera else truth.member
-    with run.start(scenario, None, keep=False, say=lambda _: None) as lab, Hasteward.on(lab, own) as tool:
+    inspect_member = galera.member if is_galera else truth.member
+    with run.start(scenario, None, keep=False, say=lambda _: None) as lab, Hasteward.on(lab, home) as tool:
         cheap_repository(tool.repository)
         run.reach(lab, scenario)
         where = ("-e", scenario.engine, "-c", lab.cluster, "-n", lab.namespace)
-        yield (
-            lab,
-            Patient(
-                tool,
-                where,
-                acknowledged={step.write.mark for step in scenario.steps if step.write},
-                held=lambda: {name: look(lab, name).marks for name in _members(lab)},
-                captured=partial(_in_files if is_galera else _in_export, tool, where),
-            ),
+        read_capture = _marks_in_galera_capture if is_galera else _marks_in_postgres_capture
+        patient = Patient(
+            tool,
+            where,
+            acknowledged={step.write.mark for step in scenario.steps if step.write},
+            held=lambda: {name: inspect_member(lab, name).marks for name in _members(lab)},
+            captured=partial(read_capture, tool, where),
         )
+        yield lab, patient
 
 
 def _members(lab: Lab) -> list[str]:
     return [name for name in lab.pods if re.fullmatch(rf"{lab.cluster}-\d+", name)]
 
 
-def _in_export(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]:
-    """The marks in the dump that `export` makes of a capture; none if its files are too damaged for that."""
+def _marks_in_postgres_capture(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]:
+    """Return the row marks in a PostgreSQL member's capture, read from the dump that `export` makes.
+
+    The set is empty if the captured files are too damaged to export.
+    """
     path = tool.folder / f"{ordinal}.sql"
     if tool("export", *where, "-i", str(ordinal), "-o", str(path)).returncode:
         return set()
     return set(re.findall(r"^([a-z0-9-]+)\t\d+\tx$", path.read_text(encoding="utf-8"), re.MULTILINE))
 
 
-def _in_files(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]:
-    """The marks that a plain server finds in a capture; none if it does not start on them."""
+def _marks_in_galera_capture(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]:
+    """Return the row marks in a Galera member's capture, read by a plain MariaDB server.
+
+    The set is empty if the server does not start on the captured files.
+    """
     archive, data = tool.folder / f"{ordinal}.tar", tool.folder / str(ordinal)
     tool.told("export", *where, "-i", str(ordinal), "--raw", "-o", str(archive))
     with tarfile.open(archive) as files:

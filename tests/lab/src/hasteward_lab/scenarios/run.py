@@ -31,19 +31,21 @@ from hasteward_lab.state import LabError
 Say = Callable[[str], None]
 
 LEDGER = "lab_ledger"
-_LEDGER = f"CREATE TABLE IF NOT EXISTS {LEDGER} (mark text NOT NULL, n int NOT NULL, body text NOT NULL)"
+_CREATE_LEDGER = (
+    f"CREATE TABLE IF NOT EXISTS {LEDGER} (mark text NOT NULL, n int NOT NULL, body text NOT NULL)"
+)
 _PROMOTES_WITHIN = 20.0
 
 
 def start(scenario: Scenario, name: str | None, *, keep: bool, say: Say) -> Lab:
     """Start the lab for a scenario; `reach` then runs its steps."""
-    more: dict[str, Any] = {}
+    options: dict[str, Any] = {}
     if scenario.level:
-        more["level"] = scenario.level
+        options["level"] = scenario.level
     if scenario.spec:
-        more["spec"] = scenario.spec
+        options["spec"] = scenario.spec
     if scenario.engine == "galera":
-        more["part"] = "mariadb"
+        options["part"] = "mariadb"
     return Lab.up(
         name,
         scenario.members,
@@ -51,7 +53,7 @@ def start(scenario: Scenario, name: str | None, *, keep: bool, say: Say) -> Lab:
         time_scale=scenario.time_scale,
         keep=keep,
         say=say,
-        **more,
+        **options,
     )
 
 
@@ -59,62 +61,69 @@ def reach(lab: Lab, scenario: Scenario, say: Say = lambda _message: None) -> Non
     """Bring a fresh lab into the scenario's state; LabError names the step that failed."""
     for number, step in enumerate(scenario.steps, 1):
         kind, wanted = step.chosen
-        say(f"{number}/{len(scenario.steps)} {_described(step)}")
+        say(f"{number}/{len(scenario.steps)} {_describe(step)}")
         try:
             _STEPS[kind](lab, wanted)
         except LabError as error:
-            raise LabError(f"{scenario.name}: step {number} ({_described(step)}): {error}") from None
+            raise LabError(f"{scenario.name}: step {number} ({_describe(step)}): {error}") from None
 
 
-def _described(step: Step) -> str:
+def _describe(step: Step) -> str:
+    """Summarize a step on one line, such as "write pod:pg-1,mark:before"."""
     kind, wanted = step.chosen
     if isinstance(wanted, str | float | int):
         return f"{kind} {wanted}"
     data = wanted if isinstance(wanted, dict) else wanted.model_dump(exclude_unset=True)
-    text = " ".join(
-        json.dumps(data, separators=(",", ":"), default=str).translate({ord(c): None for c in '"{}'}).split()
-    )
+    as_json = json.dumps(data, separators=(",", ":"), default=str)
+    unquoted = as_json.translate(str.maketrans("", "", '"{}'))
+    text = " ".join(unquoted.split())
     return f"{kind} {text}"[:110]
 
 
 def _write(lab: Lab, wanted: Write) -> None:
+    """Commit rows with the step's mark to the ledger table, creating the table if needed."""
     if lab.part == "mariadb":
         galera.write(lab, wanted)
         return
     rows = f"VALUES ('{wanted.mark}', generate_series(1, {wanted.rows}), 'x')"
-    lab.psql(wanted.pod, f"SET client_min_messages = error; {_LEDGER}; INSERT INTO {LEDGER} {rows}")
+    lab.psql(wanted.pod, f"SET client_min_messages = error; {_CREATE_LEDGER}; INSERT INTO {LEDGER} {rows}")
 
 
 def _sql(lab: Lab, wanted: Sql) -> None:
     if lab.part == "mariadb":
-        lab.mariadb(wanted.pod, _filled(lab, wanted.run), wanted.database)
+        lab.mariadb(wanted.pod, _with_addresses(lab, wanted.run), wanted.database)
         return
-    lab.psql(wanted.pod, _filled(lab, wanted.run), wanted.database or "postgres")
+    lab.psql(wanted.pod, _with_addresses(lab, wanted.run), wanted.database or "postgres")
 
 
-def _filled(lab: Lab, text: str) -> str:
-    """The text with addresses for `${pod}`."""
-    return re.sub(r"\$\{((?:pg|db)-\d+)\}", lambda found: str(lab.pod(found[1])["status"]["podIP"]), text)
+def _with_addresses(lab: Lab, text: str) -> str:
+    """Replace each placeholder such as `${pg-2}` with that pod's IP address."""
+    return re.sub(r"\$\{((?:pg|db)-\d+)\}", lambda match: str(lab.pod(match[1])["status"]["podIP"]), text)
 
 
-def _run(lab: Lab, wanted: Run) -> None:
-    done = lab.exec(wanted.pod, ["sh", "-c", _filled(lab, wanted.script)])
+def _run_script(lab: Lab, wanted: Run) -> None:
+    done = lab.exec(wanted.pod, ["sh", "-c", _with_addresses(lab, wanted.script)])
     if done.returncode:
         raise LabError(f"ended with {done.returncode}: {done.stderr.decode(errors='replace').strip()}")
 
 
-def _do(lab: Lab, wanted: dict[str, Any]) -> None:
+def _run_action(lab: Lab, wanted: dict[str, Any]) -> None:
+    """Run an action of `hasteward lab break`, with defaults for the arguments that the step omits."""
     given = dict(wanted)
     chosen = action(given.pop("action"))
-    defaults = {each.name.lstrip("-").replace("-", "_"): each for each in chosen.arguments}
+    defaults: dict[str, Any] = {}
+    for argument in chosen.arguments:
+        name = argument.name.lstrip("-").replace("-", "_")
+        if argument.many:
+            defaults[name] = []
+        elif argument.flag:
+            defaults[name] = bool(argument.default)
+        else:
+            defaults[name] = argument.default
     unknown = set(given) - set(defaults)
     if unknown:
         raise LabError(f"{chosen.name} does not know {', '.join(sorted(unknown))}")
-    full = {
-        name: given.get(name, [] if each.many else bool(each.default) if each.flag else each.default)
-        for name, each in defaults.items()
-    }
-    chosen.call(lab, full)
+    chosen.call(lab, defaults | given)
 
 
 def _wait(lab: Lab, wanted: Wait) -> None:
@@ -126,11 +135,12 @@ def _wait(lab: Lab, wanted: Wait) -> None:
 
 
 def _settle(lab: Lab, member: str) -> None:
+    """Wait until all other members have replayed what `member` has written."""
     for other in {pod for pod in lab.pods if pod.startswith(f"{lab.cluster}-")} - {member}:
         _wait(lab, Wait(until=Condition(caught=Caught(pod=other, up=member))))
 
 
-def _copy(lab: Lab, wanted: Copy) -> None:
+def _copy_file(lab: Lab, wanted: Copy) -> None:
     read = lab.exec(wanted.source, ["sh", "-c", f'cat "$PGDATA/{wanted.path}"'])
     if read.returncode:
         raise LabError(read.stderr.decode(errors="replace").strip())
@@ -140,6 +150,7 @@ def _copy(lab: Lab, wanted: Copy) -> None:
 
 
 def _promote(lab: Lab, member: str) -> None:
+    """Promote a standby with SQL, bypassing the operator, and wait until it has left recovery."""
     lab.psql(member, f"SELECT pg_promote(true, {int(_PROMOTES_WITHIN)})")
     deadline = time.monotonic() + _PROMOTES_WITHIN
     while lab.psql(member, "SELECT pg_is_in_recovery()") != "f":
@@ -171,12 +182,14 @@ def _create(lab: Lab, wanted: Create) -> None:
 
 
 def _operator(lab: Lab, wanted: str) -> None:
-    move: Callable[[], None] | None = getattr(lab, f"operator_{wanted}", None)
-    if move is not None:
-        move()
+    """Put the database operator into the state `up`, `down` or `idle`."""
+    switch: Callable[[], None] | None = getattr(lab, f"operator_{wanted}", None)
+    if switch is not None:
+        switch()
 
 
 def _switchover(lab: Lab, member: str) -> None:
+    """Ask the operator for a switchover to `member` by patching the Cluster's status."""
     status = {
         "targetPrimary": member,
         "phase": "Switchover in progress",
@@ -192,10 +205,10 @@ def _pause(_lab: Lab, seconds: float) -> None:
 _STEPS: dict[str, Callable[[Lab, Any], None]] = {
     "write": _write,
     "settle": _settle,
-    "copy_file": _copy,
+    "copy_file": _copy_file,
     "sql": _sql,
-    "run": _run,
-    "do": _do,
+    "run": _run_script,
+    "do": _run_action,
     "wait": _wait,
     "promote": _promote,
     "checkpoint": lambda lab, member: _sql(lab, Sql(pod=member, run="CHECKPOINT")),
