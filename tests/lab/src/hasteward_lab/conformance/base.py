@@ -38,9 +38,9 @@ class Conformance:
     @classmethod
     def site(cls) -> Iterator[Site]:
         """One cluster for all tests, each of which leaves it healthy. Override it to share a cluster."""
-        with cls.subject.up() as made:
-            made.settle()
-            yield made
+        with cls.subject.up() as site:
+            site.settle()
+            yield site
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -48,16 +48,16 @@ class Conformance:
         """A factory of command lines, which are cleaned up after the test class."""
         folder = tmp_path_factory.mktemp("hasteward")
         template = cheap_repository(folder / "template")
-        made: list[Hasteward] = []
+        command_lines: list[Hasteward] = []
 
         def make(site: Site) -> Hasteward:
-            home = folder / str(len(made))
+            home = folder / str(len(command_lines))
             home.mkdir()
-            made.append(copied(template, Hasteward.on(site.lab, home, context=site.context)))
-            return made[-1]
+            command_lines.append(copied(template, Hasteward.on(site.lab, home, context=site.context)))
+            return command_lines[-1]
 
         yield make
-        for tool in made:
+        for tool in command_lines:
             tool.__exit__(None, None, None)
             shutil.rmtree(tool.folder, ignore_errors=True)
 
@@ -75,33 +75,33 @@ class Conformance:
         site.tidy()
 
     def offers(self, *wanted: Capability) -> Engine:
-        """The installed engine; skips the test with the engine's reason if it lacks a wanted capability."""
+        """Return the installed engine; skip the test, with the engine's reason, if it lacks a capability."""
         return offering(plugins.load(plugins.installed_entry_points()).engine(self.subject.engine), *wanted)
 
 
 def another_cluster(where: tuple[str, ...]) -> tuple[str, ...]:
-    """The same flags with the name of a cluster that does not exist."""
-    words = list(where)
-    words[words.index("-c") + 1] = "there-is-no-such-cluster"
-    return tuple(words)
+    """Return the flags `where` with `-c` changed to a cluster that does not exist."""
+    flags = list(where)
+    flags[flags.index("-c") + 1] = "there-is-no-such-cluster"
+    return tuple(flags)
 
 
 def new(hasteward: Hasteward, known: set[str]) -> list[dict[str, Any]]:
-    """The snapshots that are not in `known`."""
+    """Return the snapshots whose IDs are not in `known`."""
     return [entry for entry in hasteward.backups() if entry["id"] not in known]
 
 
 def ids(hasteward: Hasteward) -> set[str]:
-    """The IDs of all snapshots."""
+    """Return the IDs of all snapshots."""
     return {entry["id"] for entry in hasteward.backups()}
 
 
 def untrue(hasteward: Hasteward, where: tuple[str, ...], entries: list[dict[str, Any]]) -> list[str]:
     """List the problems of these backups: each must be proven and must export without error."""
-    wrong = [f"{entry['id']} is there and is not proven" for entry in entries if not entry["proven"]]
+    problems = [f"{entry['id']} is there and is not proven" for entry in entries if not entry["proven"]]
     for entry in entries:
         # Export checks every section against its recorded digest.
-        done = hasteward("export", *where, "--snapshot", entry["id"], "-o", "/dev/null", "--force")
-        if done.returncode:
-            wrong.append(f"{entry['id']} is there and does not come out: {done.stderr}")
-    return wrong
+        export = hasteward("export", *where, "--snapshot", entry["id"], "-o", "/dev/null", "--force")
+        if export.returncode:
+            problems.append(f"{entry['id']} is there and does not come out: {export.stderr}")
+    return problems

@@ -38,18 +38,18 @@ class Hasteward:
         """Set up in an empty folder, with extra environment variables. `init` creates the repository."""
         for name in ("home", "tmp"):
             (folder / name).mkdir()
-        secret = folder / "password"
-        secret.touch(mode=0o600)
-        secret.write_text(password)
-        foreign = ("HASTEWARD", "RESTIC", "XDG_", "KUBECONFIG")
-        kept = {key: value for key, value in os.environ.items() if not key.startswith(foreign)}
-        places = {
+        password_file = folder / "password"
+        password_file.touch(mode=0o600)
+        password_file.write_text(password)
+        dropped_prefixes = ("HASTEWARD", "RESTIC", "XDG_", "KUBECONFIG")
+        inherited = {key: value for key, value in os.environ.items() if not key.startswith(dropped_prefixes)}
+        paths = {
             "HOME": str(folder / "home"),
             "TMPDIR": str(folder / "tmp"),
             "HASTEWARD_BACKUPS_PATH": str(folder / "repository"),
-            "RESTIC_PASSWORD_FILE": str(secret),
+            "RESTIC_PASSWORD_FILE": str(password_file),
         }
-        return cls(folder, kept | places | own)
+        return cls(folder, inherited | paths | own)
 
     @classmethod
     def on(cls, lab: Lab, folder: Path, *, context: str = "admin", password: str = PASSWORD) -> Self:
@@ -123,7 +123,7 @@ class Hasteward:
         return envelope | {"said": err}
 
     def json(self, *argv: str) -> dict[str, Any]:
-        """Run a command that must succeed; the `data` of its envelope."""
+        """Run a command that must succeed, and return the `data` of its JSON envelope."""
         data: dict[str, Any] = self.answer(*argv)["data"]
         return data
 
@@ -145,42 +145,47 @@ class Hasteward:
         return sorted(str(path.relative_to(root)) for path in (root / folder).rglob("*") if path.is_file())
 
     def backups(self) -> list[dict[str, Any]]:
-        """Every data snapshot as `get backups` lists it."""
+        """Return every data snapshot as `get backups` lists it."""
         listed: list[dict[str, Any]] = self.json("get", "backups")["backups"]
         return listed
 
     def left_running(self, lab: Lab) -> list[str]:
-        """List its leftover processes: on the host (recognized by its folder) and in the pods."""
-        found = []
+        """List hasteward's leftover processes, on the host and in the pods.
+
+        A host process counts if its arguments or environment mention this command line's folder.
+        """
+        leftovers = []
         needle = str(self.folder).encode()
         for process in Path("/proc").glob("[0-9]*"):
             try:
-                words = (process / "cmdline").read_bytes()
+                cmdline = (process / "cmdline").read_bytes()
                 state = (process / "stat").read_text().rpartition(")")[2].split()[0]
-                ours = needle in (process / "environ").read_bytes() + words
+                is_ours = needle in (process / "environ").read_bytes() + cmdline
             except OSError:
                 continue
-            if ours and state != "Z" and int(process.name) != os.getpid():
-                found.append(words.replace(b"\0", b" ").decode(errors="replace"))
+            if is_ours and state != "Z" and int(process.name) != os.getpid():
+                leftovers.append(cmdline.replace(b"\0", b" ").decode(errors="replace"))
         for pod in lab.pods:
-            found += [f"{pod}: {line}" for line in lab.processes(pod) if "hasteward" in line]
-        return found
+            leftovers += [f"{pod}: {line}" for line in lab.processes(pod) if "hasteward" in line]
+        return leftovers
 
     def leaves_nothing_running(self, lab: Lab) -> None:
         """Assert that no process is left after the promised ten seconds."""
         deadline = time.monotonic() + _ENDS_WITHIN
-        while (found := self.left_running(lab)) and time.monotonic() < deadline:
+        leftovers = self.left_running(lab)
+        while leftovers and time.monotonic() < deadline:
             time.sleep(0.1)
-        assert found == []
+            leftovers = self.left_running(lab)
+        assert leftovers == []
 
 
 def triaged(lab: Lab, engine: str, *flags: str) -> dict[str, Any]:
-    """Triage the lab's cluster and return the report; any verdict is accepted, an internal error is not."""
+    """Triage the lab's cluster and return the report, healthy or not; assert that there are no errors."""
+    argv = [sys.executable, "-m", "hasteward.cli.main", "triage"]
+    argv += ["-e", engine, "-c", lab.cluster, "-n", lab.namespace]
+    argv += ["--output", "json", "--stall-timeout", "15", *flags]
     done = subprocess.run(
-        [
-            *(sys.executable, "-m", "hasteward.cli.main", "triage", "-e", engine, "-c", lab.cluster),
-            *("-n", lab.namespace, "--output", "json", "--stall-timeout", "15", *flags),
-        ],
+        argv,
         env=dict(os.environ) | {"KUBECONFIG": str(lab.kubeconfig)},
         capture_output=True,
         text=True,

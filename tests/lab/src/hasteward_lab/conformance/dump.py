@@ -15,10 +15,10 @@ from hasteward_lab.conformance.saving import Saving
 from hasteward_lab.conformance.site import Site
 
 _SEED = 20261125
-#: Large streams are cut after 1/_PART of the backup's size.
-_PART = 8
+#: Large streams are cut after 1/_CUT_DIVISOR of the backup's size.
+_CUT_DIVISOR = 8
 #: Faults that make one exec fail, and after how many bytes.
-_LOSSES: tuple[dict[str, Any], ...] = (
+_EXEC_FAULTS: tuple[dict[str, Any], ...] = (
     {"kind": "cut", "after": 0},
     {"kind": "cut", "after": 40},
     {"kind": "no-status"},
@@ -29,12 +29,12 @@ _LOSSES: tuple[dict[str, Any], ...] = (
 
 
 class DumpConformance(Conformance):
-    """The command `backup`."""
+    """Conformance tests of the command `backup`."""
 
     def test_a_backup_is_proven_and_clients_that_write_meanwhile_lose_nothing(
         self, site: Site, saving: Saving
     ) -> None:
-        """Only the Lease is left behind."""
+        """The backup is listed as proven, no concurrent commit is lost, and only the Lease is left behind."""
         assert [(entry["id"], entry["proven"]) for entry in saving.listed] == [(saving.id, True)]
         assert saving.answer["data"]["member"]
         assert saving.size > 0
@@ -48,7 +48,7 @@ class DumpConformance(Conformance):
         """First every large stream is reset midway, then the process is killed."""
         hasteward = saving.hasteward
         known = ids(hasteward)
-        site.lab.add_fault("cut", after=max(saving.size // _PART, 1))
+        site.lab.add_fault("cut", after=max(saving.size // _CUT_DIVISOR, 1))
         try:
             cut = hasteward("backup", *site.where)
         finally:
@@ -57,11 +57,11 @@ class DumpConformance(Conformance):
 
         hasteward.leaves_nothing_running(site.lab)
         assert cut.returncode not in {0, None}, "the fault met nothing"
-        made = new(hasteward, known)
-        assert len(made) <= 1, "only the one that was killed may have come to its end"
-        assert untrue(hasteward, site.where, made) == []
+        added = new(hasteward, known)
+        assert len(added) <= 1, "only the one that was killed may have come to its end"
+        assert untrue(hasteward, site.where, added) == []
         hasteward.json("backup", *site.where)
-        assert len(new(hasteward, known)) == len(made) + 1
+        assert len(new(hasteward, known)) == len(added) + 1
 
     @pytest.mark.long
     def test_a_backup_that_loses_any_command_is_whole_or_not_there(
@@ -73,41 +73,47 @@ class DumpConformance(Conformance):
         hasteward.json("backup", *site.where)
         count = execs(site.lab, site.context)
         assert count
-        dice = random.Random(_SEED)  # noqa: S311  not for security
-        wrong: list[str] = []
+        rng = random.Random(_SEED)  # noqa: S311  not for security
+        problems: list[str] = []
         failed = 0
         for nth in range(1, count + 1):
-            loss = dice.choice(_LOSSES)
+            fault = rng.choice(_EXEC_FAULTS)
             known = ids(hasteward)
-            site.lab.add_fault(nth=nth, **loss)
+            site.lab.add_fault(nth=nth, **fault)
             try:
                 done = hasteward("backup", *site.where)
             finally:
                 site.lab.clear_faults()
-            made = new(hasteward, known)
-            what = f"command {nth} of {count}, {loss}: "
-            failed += done.returncode != 0
-            if len(made) != (done.returncode == 0):
-                wrong.append(f"{what}it ended with {done.returncode}, and there are {len(made)} new ones")
-            wrong += [what + one for one in untrue(hasteward, site.where, made)]
+            added = new(hasteward, known)
+            prefix = f"command {nth} of {count}, {fault}: "
+            if done.returncode != 0:
+                failed += 1
+            expected_snapshots = 1 if done.returncode == 0 else 0
+            if len(added) != expected_snapshots:
+                problems.append(
+                    f"{prefix}it ended with {done.returncode}, and there are {len(added)} new ones"
+                )
+            problems += [prefix + problem for problem in untrue(hasteward, site.where, added)]
 
-        assert wrong == []
+        assert problems == []
         assert failed, "no fault was felt"
         hasteward.leaves_nothing_running(site.lab)
         hasteward.json("backup", *site.where)
 
     @pytest.mark.long
     def test_backups_that_are_killed_at_any_moment_leave_no_lie(self, site: Site, saving: Saving) -> None:
-        """SIGKILL at a random moment, `kills` times; no process is left after ten seconds."""
+        """A backup that gets SIGKILL at a random moment leaves no bad snapshot and, after ten seconds, no
+        process. This is repeated `kills` times.
+        """
         hasteward = saving.hasteward
         known = ids(hasteward)
-        dice = random.Random(_SEED)  # noqa: S311  not for security
+        rng = random.Random(_SEED)  # noqa: S311  not for security
         for _ in range(self.kills):
-            hasteward.killed("backup", *site.where, after=dice.uniform(0.2, 1.0) * saving.seconds)
+            hasteward.killed("backup", *site.where, after=rng.uniform(0.2, 1.0) * saving.seconds)
             hasteward.leaves_nothing_running(site.lab)
-            made = new(hasteward, known)
-            assert len(made) <= 1
-            assert untrue(hasteward, site.where, made) == []
-            known |= {entry["id"] for entry in made}
+            added = new(hasteward, known)
+            assert len(added) <= 1
+            assert untrue(hasteward, site.where, added) == []
+            known |= {entry["id"] for entry in added}
         hasteward.json("backup", *site.where)
         assert len(new(hasteward, known)) == 1

@@ -43,6 +43,7 @@ class Ledger:
         self._thread.join()
 
     def _write(self) -> None:
+        """Commit one number after another until stopped, recording which commits were acknowledged."""
         while not self._stop.wait(_EVERY_SECONDS):
             number = next(_NUMBERS)
             try:
@@ -53,8 +54,9 @@ class Ledger:
                 self.acknowledged.append(number)
 
     def lost(self) -> dict[str, list[int]]:
-        """The acknowledged numbers that are missing, by member; empty if none is."""
+        """Return the acknowledged numbers that each member lacks, omitting members that lack none."""
         missing = {
-            member: sorted(set(self.acknowledged) - found) for member, found in self.site.committed().items()
+            member: sorted(set(self.acknowledged) - committed)
+            for member, committed in self.site.committed().items()
         }
         return {member: numbers for member, numbers in missing.items() if numbers}

@@ -29,6 +29,7 @@ _SEED = 20261126
 class Journey:
     """The outcome of one restore of damaged data, with concurrent writes and the canary watch running."""
 
+    #: each member's content after the damage, before the restore
     spoilt: Mapping[str, Any]
     restored: Mapping[str, Any]
     answer: dict[str, Any]
@@ -41,7 +42,7 @@ class Journey:
 
 
 class RestoreConformance(Conformance):
-    """The command `restore`."""
+    """Conformance tests of the command `restore`."""
 
     @pytest.fixture(scope="class")
     @classmethod
@@ -50,7 +51,7 @@ class RestoreConformance(Conformance):
         cls().offers(Capability.DUMP, Capability.RESTORE)
         site.damage()
         site.settle()
-        spoilt = site.content()
+        damaged = site.content()
         report = str(saving.hasteward.folder / "report-of-the-restore")
         command = ("restore", *site.where, *site.part, "--snapshot", saving.id, "--yes")
         # A full restore also rolls back concurrent writes, so only a partial one gets a ledger.
@@ -59,8 +60,8 @@ class RestoreConformance(Conformance):
             answer = saving.hasteward.answer(*command, *WORDY, "--report", report)
         site.settle()
         objects = [row for row in site.lab.objects().values() if row["kind"] != "Secret"]
-        made = Journey(
-            spoilt=spoilt,
+        outcome = Journey(
+            spoilt=damaged,
             restored=site.content(),
             answer=answer,
             lost=writer.lost() if writer else {},
@@ -69,18 +70,18 @@ class RestoreConformance(Conformance):
             audit=site.lab.audit(),
         )
         site.tidy()
-        return made
+        return outcome
 
     def test_what_was_backed_up_comes_back_on_every_member(self, saving: Saving, journey: Journey) -> None:
-        """Compared by content, which was damaged before the restore."""
+        """After the data is damaged and restored, every member has the content that was backed up."""
         assert saving.content != journey.spoilt
         assert journey.restored == saving.content
-        members = list(journey.restored.values())
-        assert [each for each in members if each != members[0]] == []
+        contents = list(journey.restored.values())
+        assert [content for content in contents if content != contents[0]] == []
         assert journey.answer["data"]["restored"]
 
     def test_a_restore_of_a_part_loses_no_commit_beside_it(self, site: Site, journey: Journey) -> None:
-        """Clients write to the rest of the data throughout."""
+        """Commits to the rest of the data during a partial restore are all kept."""
         if not site.part:
             pytest.skip("a restore brings back all there is: nothing lies beside it")
         assert journey.lost == {}
@@ -88,21 +89,22 @@ class RestoreConformance(Conformance):
     def test_no_secret_shows_in_a_process_a_file_an_object_or_a_word(
         self, site: Site, saving: Saving, journey: Journey
     ) -> None:
-        """Covers the secrets of database and repository, on the host and in pods, in backup and restore."""
-        secrets, folder = secrets_of(site), saving.hasteward.folder
+        """Neither backup nor restore leaks a database or repository secret, on the host or in the pods."""
+        secrets = secrets_of(site)
+        folder = saving.hasteward.folder
         assert "restic" in saving.watch.programs & journey.watch.programs, "it was not blind"
         assert saving.watch.hits | journey.watch.hits == set()
-        said = json.dumps([saving.answer, journey.answer])
-        assert canaries.in_text(secrets, said, "what was said") == []
-        kept = json.dumps([journey.objects, journey.audit])
-        assert canaries.in_text(secrets, kept, "what the API has kept") == []
+        output = json.dumps([saving.answer, journey.answer])
+        assert canaries.in_text(secrets, output, "what was said") == []
+        api_data = json.dumps([journey.objects, journey.audit])
+        assert canaries.in_text(secrets, api_data, "what the API has kept") == []
         assert canaries.in_files(secrets, folder, [folder / "password"]) == []
         assert left_in_pods(site) - saving.before == set()
 
     def test_after_a_restore_nothing_runs_on_and_nothing_of_ours_is_left(
         self, site: Site, saving: Saving, journey: Journey
     ) -> None:
-        """Except the Lease and the data that it reports as kept."""
+        """A restore leaves nothing behind except the Lease and the data that it reports as kept."""
         assert journey.answer["errors"] == []
         saving.hasteward.leaves_nothing_running(site.lab)
         nothing_of_ours(site.lab)
@@ -111,7 +113,7 @@ class RestoreConformance(Conformance):
     def test_a_restore_that_nobody_agreed_to_or_that_is_dry_changes_nothing(
         self, site: Site, saving: Saving
     ) -> None:
-        """It reports what would be lost, and that confirmation is required."""
+        """A restore without `--yes` is refused, and neither it nor a dry run writes anything."""
         self.offers(Capability.DUMP, Capability.RESTORE)
         before = site.content()
         site.lab.clear_audit()
@@ -133,7 +135,7 @@ class RestoreConformance(Conformance):
         hasteward.json("backup", *site.where)
         site.damage()
         site.settle()
-        spoilt = site.content()
+        damaged = site.content()
         hasteward.json("restore", *site.where, *site.part, "--yes")
         site.settle()
         assert site.content() == saved
@@ -141,7 +143,7 @@ class RestoreConformance(Conformance):
         hasteward.json("undo", *site.where, "--yes")
 
         site.settle()
-        assert site.content() == spoilt
+        assert site.content() == damaged
         hasteward.json("restore", *site.where, *site.part, "--yes")
         site.settle()
         assert site.content() == saved
@@ -150,29 +152,32 @@ class RestoreConformance(Conformance):
     def test_restores_that_are_killed_leave_the_old_or_the_new_and_the_next_one_ends_it(
         self, site: Site, hasteward: Hasteward
     ) -> None:
-        """SIGKILL at a random moment, `kills` times."""
+        """A restore that gets SIGKILL at a random moment leaves the old or the new data, or is finished by
+        the next restore. This is repeated `kills` times.
+        """
         self.offers(Capability.DUMP, Capability.RESTORE)
         command = ("restore", *site.where, *site.part, "--yes")
         saved = site.content()
         hasteward.json("backup", *site.where)
         site.damage()
         site.settle()
-        spoilt = site.content()
+        damaged = site.content()
         begun = time.monotonic()
         hasteward.json(*command)
-        whole = time.monotonic() - begun
+        restore_seconds = time.monotonic() - begun
         site.settle()
-        dice = random.Random(_SEED)  # noqa: S311  not for security
+        rng = random.Random(_SEED)  # noqa: S311  not for security
         for _ in range(self.kills):
             site.damage()
             site.settle()
-            assert site.content() == spoilt
-            hasteward.killed(*command, after=dice.uniform(0.3, 1.0) * whole)
+            assert site.content() == damaged
+            hasteward.killed(*command, after=rng.uniform(0.3, 1.0) * restore_seconds)
             hasteward.leaves_nothing_running(site.lab)
             if not site.one_act:
                 hasteward.json(*command)
             site.settle()
-            assert site.content() in ((saved, spoilt) if site.one_act else (saved,))
+            acceptable = (saved, damaged) if site.one_act else (saved,)
+            assert site.content() in acceptable
         hasteward.json(*command)
         site.settle()
         site.tidy()

@@ -35,8 +35,9 @@ class Saving:
 
     @classmethod
     def of(cls, site: Site, hasteward: Hasteward) -> Self:
-        """Back up."""
-        content, before = site.content(), left_in_pods(site)
+        """Back up the site while a client writes and the canary watch runs, and record the outcome."""
+        content = site.content()
+        before = left_in_pods(site)
         site.lab.clear_audit()
         report = str(hasteward.folder / "report-of-the-backup")
         with watched(site) as watch, Ledger(site) as ledger:
@@ -67,21 +68,21 @@ class Saving:
 
 
 def secrets_of(site: Site) -> dict[str, str]:
-    """The secrets of the database and the repository."""
+    """Return the secrets of the database and the repository, by name."""
     return site.secrets() | {"of the repository": PASSWORD}
 
 
 def watched(site: Site) -> canaries.Watch:
-    """A canary watch for all secrets of the site."""
+    """Return a canary watch for all secrets of the site."""
     return canaries.Watch(secrets_of(site), of_pods=site.in_pods())
 
 
 def left_in_pods(site: Site) -> set[str]:
-    """The files under `site.searched` in the pods that contain a secret."""
-    lines = "".join(f"{value}\n" for value in secrets_of(site).values()).encode()
+    """Return "POD: PATH" for each file under `site.searched` that contains a secret."""
+    patterns = "".join(f"{value}\n" for value in secrets_of(site).values()).encode()
     search = ["sh", "-c", _SEARCH, "sh", *site.searched]
-    return {
-        f"{pod}: {path}"
-        for pod in site.lab.pods
-        for path in site.lab.exec(pod, search, lines).stdout.decode().split()
-    }
+    files: set[str] = set()
+    for pod in site.lab.pods:
+        paths = site.lab.exec(pod, search, patterns).stdout.decode().split()
+        files.update(f"{pod}: {path}" for path in paths)
+    return files

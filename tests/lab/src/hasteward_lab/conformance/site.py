@@ -12,7 +12,7 @@ from hasteward_lab.lab import Lab
 
 #: Keys of a Secret whose values are not secret.
 _PUBLIC = {"ca.crt", "tls.crt", "dbname", "host", "namespace", "port", "user", "username"}
-_SHORT = 8
+_MIN_SECRET_LENGTH = 8
 
 
 class Site:
@@ -57,7 +57,7 @@ class Site:
         raise NotImplementedError(f"{type(self).__name__}.commit() must write a number")
 
     def committed(self) -> Mapping[str, frozenset[int]]:
-        """The committed numbers that each member has."""
+        """Return the committed numbers that each member has."""
         raise NotImplementedError(f"{type(self).__name__}.committed() must read what commit() wrote")
 
     def settle(self) -> None:
@@ -71,31 +71,31 @@ class Site:
         """Remove the data that restores kept aside."""
 
     def secrets(self) -> dict[str, str]:
-        """The values that must not leak: by default, all Secrets of the namespace.
+        """Return the values that must not leak: by default, all Secrets of the namespace.
 
         A multi-line value is represented by its second line, because the first line of a PEM key is not
         unique.
         """
-        return {
-            f"{row['metadata']['name']}/{key}": lines[1] if len(lines) > 1 else lines[0]
-            for row in self.lab.get("secrets")
-            for key, encoded in row.get("data", {}).items()
-            if key not in _PUBLIC
-            and (lines := base64.b64decode(encoded).decode(errors="replace").strip().splitlines())
-            and len(lines[0]) >= _SHORT
-        }
+        values = {}
+        for secret in self.lab.get("secrets"):
+            for key, encoded in secret.get("data", {}).items():
+                if key in _PUBLIC:
+                    continue
+                lines = base64.b64decode(encoded).decode(errors="replace").strip().splitlines()
+                if lines and len(lines[0]) >= _MIN_SECRET_LENGTH:
+                    values[f"{secret['metadata']['name']}/{key}"] = lines[1] if len(lines) > 1 else lines[0]
+        return values
 
     def in_pods(self) -> set[str]:
-        """Those of `secrets` that the database's own containers have in their environment."""
+        """Return the names of the `secrets` that the database's own containers have in their environment."""
         secrets = self.secrets()
-        references = [
-            row.get("valueFrom", {}).get("secretKeyRef", {})
-            for pod in self.lab.get("pods")
-            for container in pod["spec"]["containers"]
-            for row in container.get("env", [])
-        ]
-        known = {secrets.get(f"{one.get('name')}/{one.get('key')}") for one in references}
-        return {name for name, value in secrets.items() if value in known}
+        values_in_pods = set()
+        for pod in self.lab.get("pods"):
+            for container in pod["spec"]["containers"]:
+                for variable in container.get("env", []):
+                    reference = variable.get("valueFrom", {}).get("secretKeyRef", {})
+                    values_in_pods.add(secrets.get(f"{reference.get('name')}/{reference.get('key')}"))
+        return {name for name, value in secrets.items() if value in values_in_pods}
 
 
 class Broken(Protocol):

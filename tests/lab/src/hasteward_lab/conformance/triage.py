@@ -11,12 +11,11 @@ from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.conformance.picture import Picture, nothing_of_ours, writes
 from hasteward_lab.conformance.site import Site
 
-#: Servers also write in the background, so retry: a change made by triage would show on every try.
 _TRIES = 6
 
 
 class TriageConformance(Conformance):
-    """The command `triage`."""
+    """Conformance tests of the command `triage`."""
 
     def test_triage_calls_a_healthy_cluster_healthy_and_changes_nothing(
         self, site: Site, hasteward: Hasteward
@@ -25,13 +24,13 @@ class TriageConformance(Conformance):
         self.offers(Capability.TRIAGE)
 
         assert hasteward.json("triage", *site.where)["healthy"]
-        _changes_nothing(site, hasteward)
+        _assert_triage_changes_nothing(site, hasteward)
 
     @pytest.mark.long
     def test_what_is_wrong_is_seen_and_looking_changes_nothing(
         self, site: Site, hasteward: Hasteward, tools: Tools
     ) -> None:
-        """Runs for each entry of `troubles`, which must not be empty."""
+        """Triage reports each entry of `troubles` (there must be one) as unhealthy and changes nothing."""
         self.offers(Capability.TRIAGE)
         assert self.troubles, "name at least one thing that can be wrong in `troubles`"
         for name, broken in self.troubles.items():
@@ -39,7 +38,7 @@ class TriageConformance(Conformance):
                 tool = hasteward if sick is site else tools(sick)
                 answer = tool.answer("triage", *sick.where, status=ExitCode.UNHEALTHY)
                 assert answer["data"]["healthy"] is False, name
-                _changes_nothing(sick, tool, status=ExitCode.UNHEALTHY)
+                _assert_triage_changes_nothing(sick, tool, status=ExitCode.UNHEALTHY)
             site.settle()
         assert hasteward.json("triage", *site.where)["healthy"]
 
@@ -54,20 +53,25 @@ class TriageConformance(Conformance):
             Capability.RESTORE: ("restore", "--yes"),
             Capability.HEAL: ("repair", "--yes"),
         }
-        asked = [words for wanted, words in commands.items() if engine.supports(wanted)]
+        supported = [argv for capability, argv in commands.items() if engine.supports(capability)]
         site.lab.clear_audit()
-        for words in asked:
-            verb, *rest = words
+        for argv in supported:
+            verb, *rest = argv
             answer = hasteward.answer(verb, *another_cluster(site.where), *rest, status=ExitCode.INVALID)
             assert answer["errors"][0]["hint"] or answer["errors"][0]["message"], verb
 
-        assert asked
+        assert supported
         assert writes(site.lab, site.context) == []
         nothing_of_ours(site.lab)
         assert hasteward.backups() == []
 
 
-def _changes_nothing(site: Site, hasteward: Hasteward, *, status: int = 0) -> None:
+def _assert_triage_changes_nothing(site: Site, hasteward: Hasteward, *, status: int = 0) -> None:
+    """Assert that triage sends no write request and changes no object or file.
+
+    Servers also write in the background, so one unchanged attempt is enough: a change made by triage would
+    show every time.
+    """
     changed: list[str] = []
     for attempt in range(_TRIES):
         if attempt % 3 == 0:  # not every time: a server writes again a few seconds after a checkpoint
