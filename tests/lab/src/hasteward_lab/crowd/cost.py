@@ -9,7 +9,6 @@ from datetime import UTC, datetime
 
 from hasteward_lab.crowd.crowd import Crowd
 
-#: clusters per policy
 _CLUSTERS_PER_POLICY = 10
 SPEC = {"backupSchedule": "H * * * *", "triageSchedule": "H/15 * * * *", "pruneSchedule": ""}
 
@@ -30,7 +29,7 @@ class Cost:
     late: tuple[float, ...]
 
     def later_than(self, share: float) -> float:
-        """The start delay at the quantile `share`."""
+        """Return the backups' start delay at the quantile `share` (0 to 1)."""
         return self.late[int(share * (len(self.late) - 1))]
 
 
@@ -41,20 +40,22 @@ def cost(clusters: int, seconds: float) -> Cost:
         ready = crowd.serve()
         while "watch jobs" not in crowd.told().calls:
             time.sleep(0.5)
-        processor, begun, now = crowd.processor_seconds(), time.monotonic(), datetime.now(UTC)
+        cpu_before = crowd.processor_seconds()
+        begun = time.monotonic()
+        started_at = datetime.now(UTC)
         time.sleep(seconds)
         # Scrape every 30 seconds, as Prometheus would.
         for _ in range(int(seconds // 30)):
             crowd.scrape()
-        told = crowd.told()
+        statistics = crowd.told()
         hours = (time.monotonic() - begun) / 3600
         # Ignore backups that were due before the measurement began.
-        late = sorted(job.late for job in told.jobs if job.kind == "backup" and job.due >= now)
+        late = sorted(job.late for job in statistics.jobs if job.kind == "backup" and job.due >= started_at)
         return Cost(
-            clusters,
-            ready,
-            crowd.peak_mib(),
-            (crowd.processor_seconds() - processor) / hours,
-            {name: count / hours for name, count in told.calls.items()},
-            tuple(late),
+            clusters=clusters,
+            ready=ready,
+            mib=crowd.peak_mib(),
+            processor=(crowd.processor_seconds() - cpu_before) / hours,
+            calls={name: count / hours for name, count in statistics.calls.items()},
+            late=tuple(late),
         )

@@ -20,7 +20,7 @@ from typing import IO, Any, Self
 
 from hasteward_lab.crowd.server import NAMESPACE
 
-_PATIENCE = 300.0
+_READY_WITHIN = 300.0
 _ENDS_WITHIN = 60.0
 
 
@@ -60,14 +60,14 @@ class Crowd:
         since: datetime | None = None,
     ) -> None:
         self._folder = tempfile.TemporaryDirectory(prefix="hasteward-crowd-")
-        asked = {"clusters": clusters, "policies": policies, "spec": dict(spec), "seconds": seconds}
-        asked["since"] = since.isoformat() if since else ""
-        argv = [sys.executable, "-m", "hasteward_lab.crowd.server", self._folder.name, json.dumps(asked)]
+        settings = {"clusters": clusters, "policies": policies, "spec": dict(spec), "seconds": seconds}
+        settings["since"] = since.isoformat() if since else ""
+        argv = [sys.executable, "-m", "hasteward_lab.crowd.server", self._folder.name, json.dumps(settings)]
         self._server = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self._operator: subprocess.Popen[str] | None = None
         self.kubeconfig = Path(self._folder.name, "kubeconfig")
-        self._metrics = self._health = 0
-        if self._line() != "ready\n":
+        self._metrics_port = self._health_port = 0
+        if self._read_server_line() != "ready\n":
             raise RuntimeError("the API server of the crowd has not started")
 
     def __enter__(self) -> Self:
@@ -85,13 +85,19 @@ class Crowd:
 
     def serve(self, runs: int = 10) -> float:
         """Start an operator; returns the seconds until it says that it is ready."""
-        self._health, self._metrics = _free_port(), _free_port()
-        words = (str(self.kubeconfig), NAMESPACE, str(runs), str(self._health), str(self._metrics))
+        self._health_port, self._metrics_port = _free_port(), _free_port()
+        arguments = (
+            str(self.kubeconfig),
+            NAMESPACE,
+            str(runs),
+            str(self._health_port),
+            str(self._metrics_port),
+        )
         begun = time.monotonic()
-        argv = [sys.executable, "-m", "hasteward_lab.crowd.operator", *words]
+        argv = [sys.executable, "-m", "hasteward_lab.crowd.operator", *arguments]
         self._operator = subprocess.Popen(argv, stdin=subprocess.PIPE, text=True)
         while not self._is_ready():
-            if self._operator.poll() is not None or time.monotonic() - begun > _PATIENCE:
+            if self._operator.poll() is not None or time.monotonic() - begun > _READY_WITHIN:
                 raise RuntimeError("the operator of the crowd does not get ready")
             time.sleep(0.1)
         return time.monotonic() - begun
@@ -112,48 +118,51 @@ class Crowd:
         """Fetch the API server's statistics."""
         _pipe(self._server.stdin).write("\n")
         _pipe(self._server.stdin).flush()
-        found = json.loads(self._line())
-        jobs = [
-            Job(kind, about, moment := datetime.fromisoformat(due), created - moment.timestamp())
-            for kind, about, due, created in found["jobs"]
-        ]
-        return Told(found["calls"], tuple(jobs), found["most"])
+        statistics = json.loads(self._read_server_line())
+        jobs = []
+        for kind, about, due_text, created in statistics["jobs"]:
+            due = datetime.fromisoformat(due_text)
+            jobs.append(Job(kind, about, due, late=created - due.timestamp()))
+        return Told(statistics["calls"], tuple(jobs), statistics["most"])
 
     def scrape(self) -> bytes:
-        """All metrics of the operator."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self._metrics}/metrics", timeout=60) as answer:
+        """Fetch all metrics of the operator."""
+        with urllib.request.urlopen(f"http://127.0.0.1:{self._metrics_port}/metrics", timeout=60) as answer:
             return bytes(answer.read())
 
     def processor_seconds(self) -> float:
-        """The operator's CPU time so far."""
-        fields = self._proc("stat").rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        """Return the operator's CPU time so far."""
+        fields = self._read_proc_file("stat").rsplit(")", 1)[1].split()
+        user_ticks = int(fields[11])
+        system_ticks = int(fields[12])
+        return (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")
 
     def peak_mib(self) -> float:
-        """The operator's peak resident memory."""
-        return int(self._proc("status").split("VmHWM:")[1].split()[0]) / 1024
+        """Return the operator's peak resident memory."""
+        return int(self._read_proc_file("status").split("VmHWM:")[1].split()[0]) / 1024
 
-    def _proc(self, name: str) -> str:
+    def _read_proc_file(self, name: str) -> str:
         if self._operator is None:
             raise RuntimeError("no operator was started")
         return Path(f"/proc/{self._operator.pid}/{name}").read_text(encoding="utf-8")
 
     def _is_ready(self) -> bool:
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self._health}/readyz", timeout=10) as answer:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self._health_port}/readyz", timeout=10) as answer:
                 return bool(answer.status == 200)
         except (urllib.error.URLError, OSError):
             return False
 
-    def _line(self) -> str:
+    def _read_server_line(self) -> str:
         return _pipe(self._server.stdout).readline()
 
 
 def _pipe(stream: IO[str] | None) -> IO[str]:
+    """Narrow the type of a subprocess stream that was opened as a pipe."""
     assert stream is not None
     return stream
 
 
 def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as found:
-        return int(found.getsockname()[1])
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])

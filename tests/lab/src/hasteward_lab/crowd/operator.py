@@ -33,13 +33,14 @@ class Crowd(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Declare drills only so that they get scheduled; the scale test's Jobs run no command."""
-        able = (Capability.DISCOVER, Capability.TRIAGE, Capability.DRILL)
+        """Describe the engine. It declares restore tests only to get them scheduled: no Job really runs."""
+        supported = (Capability.DISCOVER, Capability.TRIAGE, Capability.DRILL)
         return EngineInfo(
             name="crowd",
             title="one of many",
             capabilities={
-                one: Supported() if one in able else Unsupported("nobody asks for it") for one in Capability
+                capability: Supported() if capability in supported else Unsupported("nobody asks for it")
+                for capability in Capability
             },
             rights={Capability.TRIAGE: (Right("get", BOXES.group, BOXES.plural),)},
         )
@@ -64,7 +65,7 @@ def _end_with_parent() -> None:
 
 
 def main(kubeconfig: str, namespace: str, runs: str, health: str, metrics: str) -> None:
-    """Serve until told to stop."""
+    """Run the operator until SIGTERM arrives or the parent process exits."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     threading.Thread(target=_end_with_parent, daemon=True).start()
     request = ServeRequest(

@@ -59,14 +59,14 @@ CREATE TABLE customers (id serial PRIMARY KEY, name text);
 CREATE TABLE orders (id serial PRIMARY KEY, total numeric, note text);
 CREATE TABLE audit_log (id serial PRIMARY KEY, entry text);
 """
-_A_DAY = """
+_DAILY_WRITES = """
 INSERT INTO customers (name) SELECT 'customer ' || n FROM generate_series(1, 150) n;
 INSERT INTO orders (total, note) SELECT n % 97, md5(n::text) FROM generate_series(1, {rows}) n;
 INSERT INTO audit_log (entry) SELECT md5(n::text) FROM generate_series(1, 400) n;
 ANALYZE;
 """
-#: the backups of the directory have stopped so many days ago
-_LATE = 3
+#: The age in days of the directory's last backup, which makes it overdue.
+_WIKI_BACKUP_AGE = 3
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,9 @@ class Fleet:
     environment: dict[str, str]
 
 
-class _Earlier(SystemClock):
+class _BackdatedClock(SystemClock):
+    """A system clock that is set back by a fixed duration."""
+
     def __init__(self, by: timedelta) -> None:
         self._by = by
 
@@ -86,27 +88,33 @@ class _Earlier(SystemClock):
         return super().now() - self._by
 
 
-def _as_of(ago: timedelta, *argv: str) -> None:
+def _run_backdated(ago: timedelta, *argv: str) -> None:
     """Run a real command with a clock that is set back."""
     printed = io.StringIO()
     with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
-        status = main(argv, World(clock=lambda: _Earlier(ago)))
+        status = main(argv, World(clock=lambda: _BackdatedClock(ago)))
     if status:
         raise LabError(f"hasteward {' '.join(argv)} ended with {status}: {printed.getvalue()}")
 
 
 @contextlib.contextmanager
 def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -> Iterator[Fleet]:
-    """Start the labs. Backups are made so many `days` ago, and on those of `drills` also verified."""
-    scenario, begun = load.scenario("promoted-partitioned-replica"), datetime.now(UTC) - timedelta(hours=2)
+    """Start the demo's two labs, build a backup history, and give `billing` a split brain.
+
+    `days` lists how many days ago each backup was made. On the days in `drills`, the backup of `shop` is also
+    verified.
+    """
+    scenario = load.scenario("promoted-partitioned-replica")
+    begun = datetime.now(UTC) - timedelta(hours=2)
     with (
         Lab.up(name, 2, "prod", "shop") as shop,
         run.start(scenario, f"{name}-split", keep=False, say=lambda _: None) as billing,
     ):
         (folder / "wiki").mkdir()
         (folder / "password").touch(mode=0o600)
-        (folder / "password").write_text(password := secrets.token_hex(16), encoding="ascii")
-        # the usual key would take most of the time
+        password = secrets.token_hex(16)
+        (folder / "password").write_text(password, encoding="ascii")
+        # With `restic init`, deriving the key would take most of the demo's time.
         write_repository(folder / "backups", password)
         schedule = f"{begun.minute} {begun.hour} * * *"
         config = _CONFIG.format(
@@ -124,13 +132,14 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
             lab.psql(lab.primary, _TABLES, "app")
         with mock.patch.dict(os.environ, environment):
             for day in days:
-                shop.psql(shop.primary, _A_DAY.format(rows=400 + 700 * (day % 7)), "app")
+                shop.psql(shop.primary, _DAILY_WRITES.format(rows=400 + 700 * (day % 7)), "app")
                 (folder / "wiki" / f"page-{day}.md").write_text(f"# Page {day}\n" * 50, encoding="utf-8")
-                billing.psql(billing.primary, _A_DAY.format(rows=300), "app")
-                for cluster in ("shop", "billing", "wiki") if day >= _LATE else ("shop", "billing"):
-                    _as_of(timedelta(day, hours=2), "backup", "-c", cluster, "--schedule", schedule)
+                billing.psql(billing.primary, _DAILY_WRITES.format(rows=300), "app")
+                clusters = ("shop", "billing", "wiki") if day >= _WIKI_BACKUP_AGE else ("shop", "billing")
+                for cluster in clusters:
+                    _run_backdated(timedelta(day, hours=2), "backup", "-c", cluster, "--schedule", schedule)
                 if day in drills:
-                    _as_of(timedelta(day, hours=1), "verify", "-c", "shop")
+                    _run_backdated(timedelta(day, hours=1), "verify", "-c", "shop")
         run.reach(billing, scenario)
         for member, commits in (("pg-1", 40), ("pg-2", 2)):
             billing.psql(member, "INSERT INTO orders (total) VALUES (1);" * commits, "app")
@@ -138,7 +147,9 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
 
 
 #: three weeks, in which one night was missed
-WEEKS, DRILLS = [day for day in range(21, -1, -1) if day != 10], (15, 8, 1)
+WEEKS = [day for day in range(21, -1, -1) if day != 10]
+#: how many days ago the restore tests ran
+DRILLS = (15, 8, 1)
 
 
 def tell(stage: Stage, name: str) -> None:
@@ -146,8 +157,8 @@ def tell(stage: Stage, name: str) -> None:
     stage.say(
         "Two PostgreSQL clusters and a directory, with three weeks of real backups. This takes a minute."
     )
-    with fleet(stage.folder, name, WEEKS, DRILLS) as made:
-        stage.export(made.environment)
+    with fleet(stage.folder, name, WEEKS, DRILLS) as labs:
+        stage.export(labs.environment)
         stage.run("hasteward", "get", "status", "--fleet", expect=(20,))
         argv = ["hasteward", "console", "--listen", "127.0.0.1:0"]
         stage.show(" ".join(argv))
@@ -159,7 +170,9 @@ def tell(stage: Stage, name: str) -> None:
 
 
 def _present(stage: Stage, console: subprocess.Popen[str]) -> None:
-    if not (address := console.stdout.readline().strip() if console.stdout else ""):
+    """Print the console's address and wait for Ctrl-C; without a terminal, only check that it answers."""
+    address = console.stdout.readline().strip() if console.stdout else ""
+    if not address:
         raise LabError("the console has not started")
     if not sys.stdin.isatty():
         urllib.request.urlopen(address, timeout=60).close()  # noqa: S310  our own address

@@ -15,34 +15,34 @@ _MEMBERS = ("db-0", "db-1", "db-2")
 def tell(stage: Stage, name: str) -> None:
     """Run the demo."""
     stage.say("Three real MariaDB servers with Galera behind an emulated Kubernetes API and operator.")
-    what = ("--part", "mariadb", "--cluster", "db", "--namespace", "db")
-    stage.run("hasteward", "lab", "up", "--name", name, *what)
+    lab_flags = ("--part", "mariadb", "--cluster", "db", "--namespace", "db")
+    stage.run("hasteward", "lab", "up", "--name", name, *lab_flags)
     stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # as `lab up` has just printed
     # The service account that deploy/rbac and deploy/galera bind for restores, not the administrator.
     repository(stage, HASTEWARD_CONTEXT="repair")
-    _client(stage, name, "db-0", stdin="shop-galera.sql")
+    _run_sql(stage, name, "db-0", stdin="shop-galera.sql")
     stage.say("How is it?")
     stage.run("hasteward", "triage", *_WHERE)
     stage.say("A backup, from the member that has the least to do.")
     stage.run("hasteward", "init")
     stage.run("hasteward", "backup", *_WHERE)
-    before = _sums(stage, name)
+    before = _checksums(stage, name)
     stage.say("The accident, on one member and so on all.")
-    _client(stage, name, "db-1", "DROP TABLE shop.orders; DELETE FROM shop.customers")
+    _run_sql(stage, name, "db-1", "DROP TABLE shop.orders; DELETE FROM shop.customers")
     stage.say(
         "The way back: loaded beside, compared by checksum on every member, swapped as one act for all."
     )
     stage.run("hasteward", "restore", *_WHERE, "--dry-run")
     stage.run("hasteward", "restore", *_WHERE, "--yes")
-    if _sums(stage, name) != before:
+    if _checksums(stage, name) != before:
         raise LabError("the restored data is not what was backed up")
     stage.say("Equal on all three: every checksum is that from before the accident.")
     client = (*_client_command(name, "db-0"), "shop")
     recover_deleted_rows(stage, (*_WHERE, "--database", "shop"), client, sql_flag="-e")
-    _a_member_dies(stage, name)
+    _show_member_failure(stage, name)
 
 
-def _a_member_dies(stage: Stage, name: str) -> None:
+def _show_member_failure(stage: Stage, name: str) -> None:
     stage.say("A member dies, and does not get to write down where it was (exit status 20).")
     stage.run("hasteward", "lab", "break", "--name", name, "stop", "db-2")
     stage.run("hasteward", "triage", *_WHERE, expect=(20,))
@@ -52,11 +52,12 @@ def _a_member_dies(stage: Stage, name: str) -> None:
     stage.run("hasteward", "triage", *_WHERE, "--deep", expect=(20,))
 
 
-def _sums(stage: Stage, name: str) -> list[str]:
-    return [_client(stage, name, pod, "CHECKSUM TABLE shop.customers, shop.orders") for pod in _MEMBERS]
+def _checksums(stage: Stage, name: str) -> list[str]:
+    return [_run_sql(stage, name, pod, "CHECKSUM TABLE shop.customers, shop.orders") for pod in _MEMBERS]
 
 
-def _client(stage: Stage, name: str, pod: str, sql: str = "", *, stdin: str = "") -> str:
+def _run_sql(stage: Stage, name: str, pod: str, sql: str = "", *, stdin: str = "") -> str:
+    """Run `sql` on a member, or else the demo file named by `stdin`, and return the output."""
     client = _client_command(name, pod)
     if stdin:
         return stage.run(*client, stdin=stage.folder / stdin)

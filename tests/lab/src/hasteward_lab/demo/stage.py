@@ -13,7 +13,7 @@ from pathlib import Path
 from hasteward_lab.state import LabError
 
 #: characters that stay special inside double quotes
-_READ_IN_DOUBLE = frozenset('"$`\\!')
+_SPECIAL_IN_DOUBLE_QUOTES = frozenset('"$`\\!')
 
 
 def shown(argv: Sequence[str]) -> str:
@@ -22,7 +22,10 @@ def shown(argv: Sequence[str]) -> str:
 
 
 def _quoted(word: str) -> str:
-    return f'"{word}"' if "'" in word and not _READ_IN_DOUBLE & set(word) else shlex.quote(word)
+    """Quote a word for the shell, using double quotes where they safely avoid escaping apostrophes."""
+    if "'" in word and _SPECIAL_IN_DOUBLE_QUOTES.isdisjoint(word):
+        return f'"{word}"'
+    return shlex.quote(word)
 
 
 @dataclass(slots=True)
@@ -36,17 +39,17 @@ class Stage:
 
     def say(self, text: str) -> None:
         """Print a comment line."""
-        self._out(f"\n\033[1m# {text}\033[0m" if self.colour else f"\n# {text}")
+        self._print(f"\n\033[1m# {text}\033[0m" if self.colour else f"\n# {text}")
 
     def export(self, values: Mapping[str, str]) -> None:
         """Set environment variables and print the `export` lines."""
         for name, value in values.items():
             self.environment[name] = value
-            self._out(f"$ export {name}={shlex.quote(value)}")
+            self._print(f"$ export {name}={shlex.quote(value)}")
 
     def show(self, line: str) -> None:
         """Print a command without running it."""
-        self._out(f"$ {line}")
+        self._print(f"$ {line}")
 
     def quietly(self, *argv: str) -> None:
         """Run a command without showing it; LabError with its output if it fails."""
@@ -66,9 +69,9 @@ class Stage:
             server.wait()
 
     def run(self, *argv: str, stdin: Path | None = None, expect: Sequence[int] = (0,)) -> str:
-        """Run a command; LabError if it ends with a status that is not expected. Returns its stdout."""
+        """Print and run a command and return its stdout; raise LabError for a status not in `expect`."""
         line = shown(argv) + (f" < {stdin.name}" if stdin else "")
-        self._out(f"$ {line}")
+        self._print(f"$ {line}")
         with (stdin or Path(os.devnull)).open("rb") as source:
             done = subprocess.run(
                 argv,
@@ -80,12 +83,12 @@ class Stage:
                 check=False,
             )
         for line in (done.stderr + done.stdout).splitlines():
-            self._out(line)
+            self._print(line)
         if done.returncode not in expect:
             raise LabError(f"`{line}` ended with {done.returncode}, expected {' or '.join(map(str, expect))}")
         return done.stdout
 
     @staticmethod
-    def _out(text: str) -> None:
+    def _print(text: str) -> None:
         sys.stdout.write(text + "\n")
         sys.stdout.flush()

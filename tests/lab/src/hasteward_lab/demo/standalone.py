@@ -17,14 +17,14 @@ from hasteward_lab.programs import MissingError
 from hasteward_lab.state import LabError
 
 FILES = ("shop-mariadb.sql",)
-_PATIENCE = 60.0
+_TIMEOUT_SECONDS = 60.0
 
 
 def tell(stage: Stage, name: str) -> None:
     """Run the demo; it needs no lab."""
     del name
     stage.say("A real MariaDB server on this machine, and the word before every command that leads to it.")
-    _server(stage)
+    _start_server(stage)
     repository(stage, HASTEWARD_VIA=f"env HOME={stage.folder}")
     where = ("-e", "standalone", "-n", "office", "-c", "shop-db")
     shop = (*where, "--db-type", "mariadb", "--secret-file", "root-password")
@@ -32,29 +32,30 @@ def tell(stage: Stage, name: str) -> None:
     stage.say("A backup with mariadb-dump, section by section, each proven beside the server.")
     stage.run("hasteward", "backup", *shop)
     stage.say("Business goes on. These orders are in no backup, only in the server's binary log.")
-    _sql(stage, "INSERT INTO shop.orders (customer, total) VALUES (7, 19.90), (8, 250)")
-    before = _sums(stage)
+    _show_and_run_sql(stage, "INSERT INTO shop.orders (customer, total) VALUES (7, 19.90), (8, 250)")
+    before = _checksums(stage)
     stage.say("The accident.")
-    _sql(stage, "DROP TABLE shop.orders; UPDATE shop.customers SET name = 'oops'")
-    if _sums(stage) == before:
+    _show_and_run_sql(stage, "DROP TABLE shop.orders; UPDATE shop.customers SET name = 'oops'")
+    if _checksums(stage) == before:
         raise LabError("the accident changed nothing")
     stage.say("What has happened, and when?")
     changes = stage.run("hasteward", "get", "changes", *shop)
-    if not (drop := re.search(r"^(\S+) .*DROP TABLE", changes, re.MULTILINE)):
+    drop = re.search(r"^(\S+) .*DROP TABLE", changes, re.MULTILINE)
+    if not drop:
         raise LabError("the accident is not listed")
     stage.say("Back to the moment before it: replayed in a scratch server, loaded beside, checked, swapped.")
     stage.run("hasteward", "restore", *shop, "--database", "shop", "--before", drop[1], "--yes")
-    if _sums(stage) != before:
+    if _checksums(stage) != before:
         raise LabError("the restored data is not that from before the accident")
     stage.say("Every checksum is that from before the accident, with the new orders.")
     client = ("mariadb", "--defaults-file=root.cnf", "-NB", "shop")
     recover_deleted_rows(stage, (*shop, "--database", "shop"), client, sql_flag="-e")
     stage.say("A backup is plain SQL:")
     stage.run("hasteward", "export", *shop, "--snapshot", "latest", "-o", "shop.sql.gz")
-    _a_directory(stage)
+    _show_directory_restore(stage)
 
 
-def _a_directory(stage: Stage) -> None:
+def _show_directory_restore(stage: Stage) -> None:
     stage.say("A directory goes the same way.")
     wiki = stage.folder / "wiki"
     wiki.mkdir()
@@ -67,7 +68,7 @@ def _a_directory(stage: Stage) -> None:
     stage.run("hasteward", "get", "backups")
 
 
-def _server(stage: Stage) -> None:
+def _start_server(stage: Stage) -> None:
     """Start a private server with its data, socket and root password file in the demo's folder."""
     folder = stage.folder
     program = shutil.which("mariadbd", path=f"{os.environ['PATH']}:/usr/sbin")
@@ -80,53 +81,60 @@ def _server(stage: Stage) -> None:
     login = f"[client]\nsocket={folder}/s\nuser=root\npassword={password}\n"
     (folder / "root.cnf").touch(mode=0o600)
     (folder / "root.cnf").write_text(login, encoding="utf-8")
-    whose = f"--user={_me()}"
-    data = f"--datadir={folder}/data"
+    user_flag = f"--user={_current_user()}"
+    datadir_flag = f"--datadir={folder}/data"
     stage.quietly(
         "mariadb-install-db",
         "--no-defaults",
-        data,
+        datadir_flag,
         "--skip-test-db",
-        whose,
+        user_flag,
         "--auth-root-authentication-method=normal",
     )
     options = ("--skip-networking", "--innodb-buffer-pool-size=32M", "--performance-schema=OFF")
     logs = ("--log-bin=binlog", "--binlog-format=ROW")
-    stage.start(program, "--no-defaults", data, f"--socket={folder}/s", whose, *options, *logs)
+    stage.start(program, "--no-defaults", datadir_flag, f"--socket={folder}/s", user_flag, *options, *logs)
     _wait_for(folder / "s")
     setup = f"ALTER USER root@localhost IDENTIFIED BY '{password}'"
-    _client(folder, setup, "")
-    _client(folder, (folder / "shop-mariadb.sql").read_text(encoding="utf-8"), password)
+    _run_sql(folder, setup, "")
+    _run_sql(folder, (folder / "shop-mariadb.sql").read_text(encoding="utf-8"), password)
 
 
-def _me() -> str:
+def _current_user() -> str:
     return "root" if os.getuid() == 0 else os.environ["USER"]
 
 
 def _wait_for(socket: Path) -> None:
-    deadline = time.monotonic() + _PATIENCE
+    deadline = time.monotonic() + _TIMEOUT_SECONDS
     while not socket.exists():
         if time.monotonic() > deadline:
             raise LabError(f"the server has not made {socket}")
         time.sleep(0.05)
 
 
-def _client(folder: Path, sql: str, password: str) -> str:
-    words = ["mariadb", "--no-defaults", "-uroot", f"--socket={folder}/s", "-NB"]
+def _run_sql(folder: Path, sql: str, password: str) -> str:
+    """Run SQL as root on the demo's server without printing it, and return the output."""
+    argv = ["mariadb", "--no-defaults", "-uroot", f"--socket={folder}/s", "-NB"]
     environment = os.environ | {"MYSQL_PWD": password}
     done = subprocess.run(
-        words, input=sql, capture_output=True, text=True, env=environment, check=False, timeout=_PATIENCE
+        argv,
+        input=sql,
+        capture_output=True,
+        text=True,
+        env=environment,
+        check=False,
+        timeout=_TIMEOUT_SECONDS,
     )
     if done.returncode:
         raise LabError(f"mariadb: {done.stderr.strip()}")
     return done.stdout
 
 
-def _sql(stage: Stage, sql: str) -> str:
+def _show_and_run_sql(stage: Stage, sql: str) -> str:
     stage.show(f'mariadb -uroot -p -e "{sql}"')
     password = (stage.folder / "root-password").read_text(encoding="ascii")
-    return _client(stage.folder, sql, password)
+    return _run_sql(stage.folder, sql, password)
 
 
-def _sums(stage: Stage) -> str:
-    return _sql(stage, "CHECKSUM TABLE shop.customers, shop.orders")
+def _checksums(stage: Stage) -> str:
+    return _show_and_run_sql(stage, "CHECKSUM TABLE shop.customers, shop.orders")

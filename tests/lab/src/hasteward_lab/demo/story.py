@@ -17,11 +17,11 @@ _PSQL = ("psql", "-U", "postgres", "-d", "app", "-q")
 
 def tell(stage: Stage, name: str) -> None:
     """Run the demo."""
-    _a_cluster_with_data(stage, name)
+    _start_cluster_with_data(stage, name)
     primary = Lab.attach(name).primary
     stage.say("What does it hold? One checksum per table, sequence and large object.")
     before = _checksums(stage, name, primary)
-    _back_it_up(stage)
+    _show_backup(stage)
     stage.say("The accident: a table dropped, rows changed, the sequence set back.")
     accident = "DROP TABLE orders; UPDATE customers SET name = 'oops'; SELECT setval('invoice', 1)"
     _psql(stage, name, primary, accident)
@@ -36,11 +36,11 @@ def tell(stage: Stage, name: str) -> None:
     stage.say(f"Equal: all {len(before.splitlines())} checksums are those from before the accident.")
     psql = ("hasteward", "lab", "exec", "--name", name, primary, "--", *_PSQL, "-A", "-t")
     recover_deleted_rows(stage, (*_WHERE, "--database", "app"), psql, sql_flag="-c")
-    _a_member_dies(stage, name)
-    _export(stage)
+    _show_member_failure(stage, name)
+    _show_export(stage)
 
 
-def _a_cluster_with_data(stage: Stage, name: str) -> None:
+def _start_cluster_with_data(stage: Stage, name: str) -> None:
     stage.say("Three real PostgreSQL servers behind an emulated Kubernetes API.")
     stage.run("hasteward", "lab", "up", "--name", name)
     stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # as `lab up` has just printed
@@ -65,20 +65,20 @@ def _a_cluster_with_data(stage: Stage, name: str) -> None:
     stage.run("hasteward", "triage", *_WHERE)
 
 
-def _back_it_up(stage: Stage) -> None:
+def _show_backup(stage: Stage) -> None:
     stage.say("A repository, and a backup that counts only because it was proven.")
     stage.run("hasteward", "init")
     stage.run("hasteward", "backup", *_WHERE)
     stage.run("hasteward", "get", "backups")
 
 
-def _a_member_dies(stage: Stage, name: str) -> None:
+def _show_member_failure(stage: Stage, name: str) -> None:
     stage.say("A replica dies. Triage names it, and what is no longer known (exit status 20).")
     stage.run("hasteward", "lab", "break", "--name", name, "stop", "pg-3")
     stage.run("hasteward", "triage", *_WHERE, expect=(20,))
 
 
-def _export(stage: Stage) -> None:
+def _show_export(stage: Stage) -> None:
     stage.say("The backup as a file, checked against its proof on the way out.")
     stage.run("hasteward", "export", *_WHERE, "--snapshot", "latest", "-o", "shop.sql.gz")
     with gzip.open(stage.folder / "shop.sql.gz") as file:

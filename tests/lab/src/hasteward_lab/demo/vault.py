@@ -15,7 +15,7 @@ _WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 
 def tell(stage: Stage, name: str) -> None:
     """Run the demo."""
-    _a_cluster_with_a_secret(stage, name)
+    _start_cluster_with_secret(stage, name)
     stage.say("A repository, and a snapshot that counts only because the leader led all the time.")
     stage.run("hasteward", "init")
     stage.run("hasteward", "backup", *_WHERE)
@@ -30,13 +30,13 @@ def tell(stage: Stage, name: str) -> None:
     stage.say("The snapshot as a file that `bao operator raft snapshot restore` takes.")
     stage.run("hasteward", "export", *_WHERE, "--snapshot", "latest", "-o", "raft.snap.gz")
     stage.run("tar", "-tzf", "raft.snap.gz")
-    _a_standby_dies(stage, name)
+    _show_standby_failure(stage, name)
 
 
-def _a_cluster_with_a_secret(stage: Stage, name: str) -> None:
+def _start_cluster_with_secret(stage: Stage, name: str) -> None:
     stage.say("Three real OpenBao servers with Raft storage behind an emulated Kubernetes API.")
-    what = ("--part", "openbao", "--cluster", "bao", "--namespace", "vault", "--volume-size", "256Mi")
-    stage.run("hasteward", "lab", "up", "--name", name, *what)
+    lab_flags = ("--part", "openbao", "--cluster", "bao", "--namespace", "vault", "--volume-size", "256Mi")
+    stage.run("hasteward", "lab", "up", "--name", name, *lab_flags)
     stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # as `lab up` has just printed
     repository(stage, HASTEWARD_CONTEXT="repair")
     secret = Lab.attach(name).client.call("GET", "/api/v1/namespaces/vault/secrets/bao-unseal")
@@ -48,7 +48,7 @@ def _a_cluster_with_a_secret(stage: Stage, name: str) -> None:
     stage.run("hasteward", "triage", *_WHERE)
 
 
-def _a_standby_dies(stage: Stage, name: str) -> None:
+def _show_standby_failure(stage: Stage, name: str) -> None:
     stage.say("A standby dies. Triage names it, and that no other may be lost (exit status 20).")
     lab = Lab.attach(name)
     leader = next(
@@ -62,6 +62,7 @@ def _a_standby_dies(stage: Stage, name: str) -> None:
 
 
 def _bao(stage: Stage, name: str, command: str) -> str:
+    """Run a shell command in bao-0 with the root token, which is passed on stdin."""
     script = f"export BAO_TOKEN=$(cat); {command}"
     argv = ("hasteward", "lab", "exec", "--name", name, "bao-0", "--", "sh", "-c", script)
     return stage.run(*argv, stdin=stage.folder / "root-token")

@@ -35,8 +35,8 @@ Say = Callable[[str], None]
 #: hasteward's default token Secret
 TOKEN_SECRET = "hasteward-vault"
 _IMAGE = "quay.io/openbao/openbao:2.7.2"
-_PATIENCE = 60.0
-_LOOK = 0.1
+_STEP_TIMEOUT_SECONDS = 60.0
+_POLL_SECONDS = 0.1
 
 
 class OpenBaoCluster:
@@ -51,15 +51,15 @@ class OpenBaoCluster:
         self._ca = authority.pair.certificate
         self._servers = Servers(self._ca)
         self._unseals = True
-        self._key = ""
-        self._root = ""
-        self._refused = ""
+        self._unseal_key = ""
+        self._root_token = ""
+        self._last_error = ""
         folder = programs.openbao_bin()
         # The chart leaves the container's root writable; a restore needs its /tmp.
         kubelet.add_image(Image(_IMAGE, "openbao", 100, (folder,), (folder,), writable=True))
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """Control endpoints: switch unsealing on or off, and call a member's API as root."""
+        """Return the control endpoints, which switch unsealing on or off and call a member's API as root."""
 
         async def operator(body: Object) -> Object:
             self._unseals = bool(body.get("up", True))
@@ -69,7 +69,7 @@ class OpenBaoCluster:
             address = self._kubelet.address(self._lab.namespace, body["pod"])
             try:
                 return await self._servers.call(
-                    str(address), body["method"], body["path"], body.get("body"), self._root
+                    str(address), body["method"], body["path"], body.get("body"), self._root_token
                 )
             except (RefusedError, aiohttp.ClientError, OSError, TimeoutError) as error:
                 return {"lab_error": str(error) or type(error).__name__}
@@ -77,7 +77,7 @@ class OpenBaoCluster:
         return {"operator": operator, "openbao": call}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """No admission webhooks."""
+        """Return no admission webhooks."""
         return {}
 
     async def create(self, say: Say) -> None:
@@ -85,8 +85,8 @@ class OpenBaoCluster:
         lab, store = self._lab, self._store
         add_nodes(store, lab.members)
         store.create(CONFIG_MAPS, objects.config_map(lab.cluster, lab.namespace, lab.members))
-        pair = {"tls.crt": self._tls.certificate, "tls.key": self._tls.key, "ca.crt": self._ca}
-        store.create(SECRETS, objects.secret(f"{lab.cluster}-tls", lab.namespace, pair))
+        tls_files = {"tls.crt": self._tls.certificate, "tls.key": self._tls.key, "ca.crt": self._ca}
+        store.create(SECRETS, objects.secret(f"{lab.cluster}-tls", lab.namespace, tls_files))
         for service in objects.services(lab.cluster, lab.namespace):
             store.create(SERVICES, service)
         store.create(
@@ -95,83 +95,86 @@ class OpenBaoCluster:
         )
         first = f"{lab.cluster}-0"
         say(f"initialising {first}")
-        async with self._patience(first):
+        async with self._startup_timeout(first):
             await self._initialise(first)
-            await self._unseal_one(first)
-            await self._active(first)
+            await self._unseal(first)
+            await self._wait_until_leader(first)
             # Autopilot promotes a joiner to voter once it has been stable, by default for ten seconds.
-            quick = {"server_stabilization_time": "1s"}
-            await self._patiently(first, "POST", "sys/storage/raft/autopilot/configuration", quick)
+            autopilot = {"server_stabilization_time": "1s"}
+            await self._retry_call(first, "POST", "sys/storage/raft/autopilot/configuration", autopilot)
         say("unsealing the others")
-        async with self._patience(f"{lab.cluster}-{lab.members - 1}"):
+        async with self._startup_timeout(f"{lab.cluster}-{lab.members - 1}"):
             while not all(is_ready(pod) for pod in self._pods()) or len(self._pods()) < lab.members:
-                await self._round()
-                await asyncio.sleep(_LOOK)
-        await self._give_rights(first)
+                await self._reconcile_all()
+                await asyncio.sleep(_POLL_SECONDS)
+        await self._grant_access(first)
 
     async def settled(self) -> None:
         """Wait till every member is a voter: before that there is no failover."""
-        async with self._patience(f"{self._lab.cluster}-0"):
+        async with self._startup_timeout(f"{self._lab.cluster}-0"):
             while True:
                 with contextlib.suppress(RefusedError, aiohttp.ClientError, OSError, TimeoutError):
-                    found = await self._servers.call(
+                    response = await self._servers.call(
                         self._address(f"{self._lab.cluster}-0"),
                         "GET",
                         "sys/storage/raft/configuration",
-                        token=self._root,
+                        token=self._root_token,
                     )
-                    rows = found["data"]["config"]["servers"]
-                    if sum(bool(row["voter"]) for row in rows) >= self._lab.members:
+                    servers = response["data"]["config"]["servers"]
+                    if sum(bool(server["voter"]) for server in servers) >= self._lab.members:
                         return
-                await self._round()
-                await asyncio.sleep(_LOOK)
+                await self._reconcile_all()
+                await asyncio.sleep(_POLL_SECONDS)
 
     @contextlib.asynccontextmanager
-    async def _patience(self, pod: str) -> AsyncIterator[None]:
+    async def _startup_timeout(self, pod: str) -> AsyncIterator[None]:
         """Time-limit one startup step; the error includes the tail of the pod's log."""
         try:
-            async with asyncio.timeout(_PATIENCE):
+            async with asyncio.timeout(_STEP_TIMEOUT_SECONDS):
                 yield
         except TimeoutError:
             path = self._kubelet.log_file(self._lab.namespace, pod, previous=False)
-            said = path.read_text(encoding="utf-8", errors="replace")[-2000:] if path else "nothing"
-            message = f"{pod} did not come up ({self._refused}); its log: {said}"
+            log_tail = path.read_text(encoding="utf-8", errors="replace")[-2000:] if path else "nothing"
+            message = f"{pod} did not come up ({self._last_error}); its log: {log_tail}"
             raise RuntimeError(message) from None
 
     async def follow(self) -> None:
         """Unseal sealed members, and label the pods as the servers would."""
         while True:
-            await self._round()
-            await asyncio.sleep(_LOOK * 3)
+            await self._reconcile_all()
+            await asyncio.sleep(_POLL_SECONDS * 3)
 
-    async def _round(self) -> None:
-        await asyncio.gather(*(self._look_after(pod["metadata"]["name"]) for pod in self._pods()))
+    async def _reconcile_all(self) -> None:
+        await asyncio.gather(*(self._reconcile_member(pod["metadata"]["name"]) for pod in self._pods()))
 
-    async def _look_after(self, pod: str) -> None:
+    async def _reconcile_member(self, pod: str) -> None:
+        """Unseal a member if unsealing is on, and update its pod's labels. Skip an unreachable member."""
         address = self._kubelet.address(self._lab.namespace, pod)
         if address is None:
             return
         try:
             health = await self._servers.call(address, "GET", "sys/health")
-            if health["sealed"] and self._unseals and self._key:
-                await self._servers.call(address, "PUT", "sys/unseal", {"key": self._key})
+            if health["sealed"] and self._unseals and self._unseal_key:
+                await self._servers.call(address, "PUT", "sys/unseal", {"key": self._unseal_key})
         except (RefusedError, aiohttp.ClientError, OSError, TimeoutError, KeyError):
             return
         active = not health["sealed"] and not health["standby"]
         self._label(pod, active=active, sealed=bool(health["sealed"]))
 
     def _label(self, pod: str, *, active: bool, sealed: bool) -> None:
-        words = {"openbao-active": str(active).lower(), "openbao-sealed": str(sealed).lower()}
-        found = self._store.find(PODS, self._lab.namespace, pod)
-        if found is None or words.items() <= (found["metadata"].get("labels") or {}).items():
+        """Set a pod's active and sealed labels, unless they are already correct."""
+        labels = {"openbao-active": str(active).lower(), "openbao-sealed": str(sealed).lower()}
+        current = self._store.find(PODS, self._lab.namespace, pod)
+        if current is None or labels.items() <= (current["metadata"].get("labels") or {}).items():
             return
 
         def change(item: Object) -> None:
-            item["metadata"].setdefault("labels", {}).update(words)
+            item["metadata"].setdefault("labels", {}).update(labels)
 
         self._store.modify(PODS, self._lab.namespace, pod, change)
 
     def _pods(self) -> list[Object]:
+        """Return the pods that the cluster's StatefulSet owns."""
         owner = self._store.find(STATEFUL_SETS, self._lab.namespace, self._lab.cluster)
         pods = self._store.listing(PODS, self._lab.namespace)
         return [pod for pod in pods if owner is not None and owned_by(pod, owner)]
@@ -179,45 +182,50 @@ class OpenBaoCluster:
     def _address(self, pod: str) -> str:
         return str(self._kubelet.address(self._lab.namespace, pod))
 
-    async def _patiently(self, pod: str, method: str, path: str, body: Object | None = None) -> Object:
+    async def _retry_call(self, pod: str, method: str, path: str, body: Object | None = None) -> Object:
+        """Call a member's API as root, retrying until the call succeeds. This has no time limit of its
+        own.
+        """
         while True:
             try:
-                return await self._servers.call(self._address(pod), method, path, body, self._root)
+                return await self._servers.call(self._address(pod), method, path, body, self._root_token)
             except (RefusedError, aiohttp.ClientError, OSError, TimeoutError) as error:
-                self._refused = str(error)
-                await asyncio.sleep(_LOOK)
+                self._last_error = str(error)
+                await asyncio.sleep(_POLL_SECONDS)
 
     async def _initialise(self, pod: str) -> None:
-        await self._patiently(pod, "GET", "sys/seal-status")
-        made = await self._patiently(pod, "PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
-        self._key, self._root = made["keys_base64"][0], made["root_token"]
-        fields = {"unseal-key": self._key, "root-token": self._root}
+        """Initialise OpenBao with a single unseal key, and store that key and the root token in a Secret."""
+        await self._retry_call(pod, "GET", "sys/seal-status")
+        response = await self._retry_call(pod, "PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
+        self._unseal_key = response["keys_base64"][0]
+        self._root_token = response["root_token"]
+        fields = {"unseal-key": self._unseal_key, "root-token": self._root_token}
         self._store.create(
             SECRETS, objects.secret(f"{self._lab.cluster}-unseal", self._lab.namespace, fields)
         )
 
-    async def _unseal_one(self, pod: str) -> None:
-        await self._patiently(pod, "PUT", "sys/unseal", {"key": self._key})
+    async def _unseal(self, pod: str) -> None:
+        await self._retry_call(pod, "PUT", "sys/unseal", {"key": self._unseal_key})
 
-    async def _active(self, pod: str) -> None:
-        while (await self._patiently(pod, "GET", "sys/leader")).get("is_self") is not True:  # noqa: ASYNC110 - polled
-            await asyncio.sleep(_LOOK)
+    async def _wait_until_leader(self, pod: str) -> None:
+        while (await self._retry_call(pod, "GET", "sys/leader")).get("is_self") is not True:  # noqa: ASYNC110 - polled
+            await asyncio.sleep(_POLL_SECONDS)
 
-    async def _give_rights(self, pod: str) -> None:
-        """Install the policies of deploy/vault, and store a token for each in the Secret."""
-        await self._patiently(pod, "POST", "sys/mounts/kv", {"type": "kv"})
-        fields = {}
-        for policy in sorted(_policies().glob("*.hcl")):
+    async def _grant_access(self, pod: str) -> None:
+        """Mount `kv`, install the policies and RBAC objects of deploy/vault, and store a token per policy."""
+        await self._retry_call(pod, "POST", "sys/mounts/kv", {"type": "kv"})
+        tokens = {}
+        for policy in sorted(_policy_folder().glob("*.hcl")):
             text = policy.read_text(encoding="utf-8")
-            await self._patiently(pod, "PUT", f"sys/policies/acl/hasteward-{policy.stem}", {"policy": text})
-            wish = {"policies": [f"hasteward-{policy.stem}"], "no_default_policy": True, "period": "768h"}
-            made = await self._patiently(pod, "POST", "auth/token/create-orphan", wish)
-            fields[policy.stem] = made["auth"]["client_token"]
-        fields["token"] = fields["repair"]
-        self._store.create(SECRETS, objects.secret(TOKEN_SECRET, self._lab.namespace, fields))
-        for item in bootstrap.shipped(_policies(), self._lab.namespace, ["kustomization.yaml"]):
+            await self._retry_call(pod, "PUT", f"sys/policies/acl/hasteward-{policy.stem}", {"policy": text})
+            request = {"policies": [f"hasteward-{policy.stem}"], "no_default_policy": True, "period": "768h"}
+            response = await self._retry_call(pod, "POST", "auth/token/create-orphan", request)
+            tokens[policy.stem] = response["auth"]["client_token"]
+        tokens["token"] = tokens["repair"]
+        self._store.create(SECRETS, objects.secret(TOKEN_SECRET, self._lab.namespace, tokens))
+        for item in bootstrap.shipped(_policy_folder(), self._lab.namespace, ["kustomization.yaml"]):
             self._store.create(bootstrap.KINDS[item["kind"]], item)
 
 
-def _policies() -> Path:
+def _policy_folder() -> Path:
     return bootstrap.manifests().parent / "vault"

@@ -15,7 +15,7 @@ _CONFIG = "/openbao/config"
 
 
 def labels(cluster: str) -> dict[str, str]:
-    """The pod selector of one release."""
+    """Return the labels that select the pods of one Helm release."""
     return {
         "app.kubernetes.io/name": "openbao",
         "app.kubernetes.io/instance": cluster,
@@ -24,7 +24,7 @@ def labels(cluster: str) -> dict[str, str]:
 
 
 def configuration(cluster: str, namespace: str, members: int) -> str:
-    """The server's configuration: TLS, Raft, and every other member as one to join."""
+    """Return the server's HCL configuration: TLS, Raft storage, and a `retry_join` for every member."""
     joins = "".join(
         f"""
   retry_join {{
@@ -49,25 +49,25 @@ storage "raft" {{
 
 
 def host(cluster: str, namespace: str, number: int) -> str:
-    """The name under which the others reach a member."""
+    """Return the DNS name at which the other members reach a member."""
     return f"{cluster}-{number}.{cluster}-internal.{namespace}.svc"
 
 
 def names(cluster: str, namespace: str) -> tuple[str, ...]:
-    """The subject alternative names of the server certificate."""
+    """Return the subject alternative names of the server certificate."""
     inner = f"{cluster}-internal.{namespace}.svc"
     return ("127.0.0.1", "localhost", cluster, f"{cluster}.{namespace}.svc", inner, f"*.{inner}")
 
 
 def config_map(cluster: str, namespace: str, members: int) -> Object:
-    """The ConfigMap that holds the configuration."""
+    """Return the ConfigMap that holds the server's configuration."""
     text = configuration(cluster, namespace, members)
     meta = {"name": f"{cluster}-config", "namespace": namespace, "labels": labels(cluster)}
     return {"metadata": meta, "data": {"extraconfig-from-values.hcl": text}}
 
 
 def secret(name: str, namespace: str, fields: Mapping[str, bytes | str]) -> Object:
-    """A Secret."""
+    """Return an Opaque Secret with the base64-encoded `fields`."""
     data = {
         key: base64.b64encode(value.encode() if isinstance(value, str) else value).decode()
         for key, value in fields.items()
@@ -76,9 +76,9 @@ def secret(name: str, namespace: str, fields: Mapping[str, bytes | str]) -> Obje
 
 
 def services(cluster: str, namespace: str) -> list[Object]:
-    """The headless service, and the one that leads to the active server."""
+    """Return the headless Service and the Service that selects the active server."""
     ports = [{"name": "https", "port": PORT}, {"name": "https-internal", "port": PORT + 1}]
-    inner = {
+    headless = {
         "metadata": {"name": f"{cluster}-internal", "namespace": namespace, "labels": labels(cluster)},
         "spec": {
             "clusterIP": "None",
@@ -91,11 +91,11 @@ def services(cluster: str, namespace: str) -> list[Object]:
         "metadata": {"name": f"{cluster}-active", "namespace": namespace, "labels": labels(cluster)},
         "spec": {"selector": {**labels(cluster), "openbao-active": "true"}, "ports": ports},
     }
-    return [inner, active]
+    return [headless, active]
 
 
 def _container(cluster: str, namespace: str, image: str) -> Object:
-    """The server container."""
+    """Return the spec of the server's container."""
     start = (
         f"export BAO_API_ADDR=https://$POD_IP:{PORT}"
         f" BAO_CLUSTER_ADDR=https://$HOSTNAME.{cluster}-internal.{namespace}.svc:{PORT + 1};"
@@ -132,7 +132,7 @@ def _container(cluster: str, namespace: str, image: str) -> Object:
 
 
 def stateful_set(cluster: str, namespace: str, members: int, image: str, size: str) -> Object:
-    """The StatefulSet of the servers."""
+    """Return the StatefulSet of the servers, with a PVC of `size` for each."""
     template = {
         "metadata": {"labels": labels(cluster)},
         "spec": {

@@ -11,15 +11,15 @@ from hasteward_lab.openbao.objects import PORT
 
 Object = dict[str, Any]
 
-_PATIENCE = aiohttp.ClientTimeout(total=5)
+_TIMEOUT = aiohttp.ClientTimeout(total=5)
 
 
 class RefusedError(Exception):
-    """The server answered with an error; the message is its own."""
+    """The server answered with an error status; the message includes its response."""
 
 
 class Servers:
-    """A client of every member, by address."""
+    """An HTTPS client for the members of one cluster, which it reaches by IP address."""
 
     def __init__(self, authority: bytes) -> None:
         self._tls = ssl.create_default_context(cadata=authority.decode())
@@ -33,11 +33,11 @@ class Servers:
         headers = {"X-Vault-Token": token} if token else {}
         url = f"https://{address}:{PORT}/v1/{path}"
         async with (
-            aiohttp.ClientSession(timeout=_PATIENCE) as session,
-            session.request(method, url, json=body, headers=headers, ssl=self._tls) as answer,
+            aiohttp.ClientSession(timeout=_TIMEOUT) as session,
+            session.request(method, url, json=body, headers=headers, ssl=self._tls) as response,
         ):
-            text = await answer.text()
-            if answer.status >= 400 and not path.startswith("sys/health"):
-                raise RefusedError(f"{method} {path}: {answer.status} {text.strip()}")
-            found: Object = await answer.json(content_type=None) if text else {}
-            return found
+            text = await response.text()
+            if response.status >= 400 and not path.startswith("sys/health"):
+                raise RefusedError(f"{method} {path}: {response.status} {text.strip()}")
+            document: Object = await response.json(content_type=None) if text else {}
+            return document
