@@ -20,18 +20,18 @@ Object = dict[str, Any]
 
 
 class Bare:
-    """One node for each requested member, and no operator."""
+    """A lab part with one node for each requested member, and no operator."""
 
     def __init__(self, lab: LabConfig, store: Store, _kubelet: Kubelet, _volumes: Volumes) -> None:
         self._lab = lab
         self._store = store
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """No control endpoints."""
+        """Return no control endpoints."""
         return {}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """No admission webhooks."""
+        """Return no admission webhooks."""
         return {}
 
     async def create(self, say: Say) -> None:

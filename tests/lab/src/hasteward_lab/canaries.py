@@ -12,17 +12,17 @@ from typing import Self
 
 #: Identifies hasteward by its command line, which its children share between fork and exec.
 OURS = b"hasteward.cli.main"
-_EVERY_SECONDS = 0.015
-#: A process is scanned in each of its first so many rounds, then once in so many.
+_SCAN_INTERVAL_SECONDS = 0.015
+#: A new process is scanned in each of its first N rounds, and afterwards in every Nth round.
 _EARLY_SCANS = 10
 #: Programs that enter a pod for the lab; they have the pod's environment just before they enter.
 _POD_ENTRY_PROGRAMS = {"nsenter", "bwrap"}
 
 
 def processes() -> set[str]:
-    """The PIDs of all running processes."""
-    with os.scandir("/proc") as found:
-        return {entry.name for entry in found if entry.name.isdigit()}
+    """Return the PIDs of all running processes."""
+    with os.scandir("/proc") as entries:
+        return {entry.name for entry in entries if entry.name.isdigit()}
 
 
 @dataclass(slots=True)
@@ -43,7 +43,7 @@ class Watch:
     _thread: threading.Thread | None = None
 
     def __enter__(self) -> Self:
-        self._thread = threading.Thread(target=self._look, args=(processes(),))
+        self._thread = threading.Thread(target=self._scan_until_stopped, args=(processes(),))
         self._thread.start()
         return self
 
@@ -54,17 +54,18 @@ class Watch:
         assert self._thread is not None
         self._thread.join()
 
-    def _look(self, before: set[str]) -> None:
-        looks: dict[str, int] = {}
-        while not self._stop.wait(_EVERY_SECONDS):
-            for pid in processes() - before:
-                looks[pid] = looks.get(pid, 0) + 1
+    def _scan_until_stopped(self, existing_pids: set[str]) -> None:
+        """Scan all processes except `existing_pids` until the watch is stopped."""
+        rounds_seen: dict[str, int] = {}
+        while not self._stop.wait(_SCAN_INTERVAL_SECONDS):
+            for pid in processes() - existing_pids:
+                rounds_seen[pid] = rounds_seen.get(pid, 0) + 1
                 # A new process may still exec another program.
-                if looks[pid] <= _EARLY_SCANS or looks[pid] % _EARLY_SCANS == 0:
+                if rounds_seen[pid] <= _EARLY_SCANS or rounds_seen[pid] % _EARLY_SCANS == 0:
                     self.look_at(pid)
 
     def look_at(self, pid: str) -> None:
-        """Scan one process, if it still exists."""
+        """Scan one process, if it still exists, and add each leaked canary to `hits`."""
         try:
             argv = Path("/proc", pid, "cmdline").read_bytes()
             environment = Path("/proc", pid, "environ").read_bytes()
@@ -82,28 +83,29 @@ class Watch:
                 self.hits.add(f"{name} in the arguments of {program}")
             if value.encode() not in environment or OURS in words or (program, name) in self.allowed:
                 continue
-            if not (name in self.of_pods and (in_pod or program in _POD_ENTRY_PROGRAMS)):
+            is_inherited = name in self.of_pods and (in_pod or program in _POD_ENTRY_PROGRAMS)
+            if not is_inherited:
                 self.hits.add(f"{name} in the environment of {program}")
 
 
 def _pid_namespace(pid: str) -> str:
-    """The PID namespace of a process; each pod has its own."""
+    """Return the PID namespace of a process; each pod has its own."""
     return str(Path("/proc", pid, "ns", "pid").readlink())
 
 
 def in_text(canaries: Mapping[str, str], text: str, where: str) -> list[str]:
-    """The canaries that occur in a text."""
+    """Return a line "NAME in WHERE" for each canary that occurs in `text`."""
     return [f"{name} in {where}" for name, value in canaries.items() if value in text]
 
 
 def in_files(canaries: Mapping[str, str], folder: Path, given: Iterable[Path]) -> list[str]:
-    """The files under `folder` that contain a canary, except those in `given`."""
-    left = set(given)
-    found = []
+    """Return a line "NAME in FILE" for each canary in a file under `folder`, skipping the `given` files."""
+    skipped = set(given)
+    hits = []
     for path in folder.rglob("*"):
-        if path in left or path.is_symlink() or not path.is_file():
+        if path in skipped or path.is_symlink() or not path.is_file():
             continue
         content = path.read_bytes()
         where = str(path.relative_to(folder))
-        found += [f"{name} in {where}" for name, value in canaries.items() if value.encode() in content]
-    return found
+        hits += [f"{name} in {where}" for name, value in canaries.items() if value.encode() in content]
+    return hits

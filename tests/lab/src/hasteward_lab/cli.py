@@ -16,8 +16,11 @@ from hasteward_lab.programs import MissingError
 from hasteward_lab.state import LabError, all_labs, state_dir
 
 DEFAULT_NAME = "lab"
-_NOT_YET: dict[str, Any] = {"state": {"waiting": {}}, "ready": False, "restartCount": 0}
-EXIT_FAILED, EXIT_USAGE, EXIT_MISSING, EXIT_INTERRUPTED = 1, 2, 4, 130
+_UNSTARTED_CONTAINER: dict[str, Any] = {"state": {"waiting": {}}, "ready": False, "restartCount": 0}
+EXIT_FAILED = 1
+EXIT_USAGE = 2
+EXIT_MISSING = 4
+EXIT_INTERRUPTED = 130
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -40,8 +43,8 @@ def _parser() -> argparse.ArgumentParser:
     up.add_argument("--cluster", help="name of the cluster (default: that of its part, e.g. pg)")
     up.add_argument("--postgres-bin", help="folder with PostgreSQL's programs (default: the newest found)")
     up.add_argument("--fsync", action="store_true", help="run the servers with fsync on")
-    scale = "factor on all waits of kubelet and operator; 1 is real time (default: %(default)s)"
-    up.add_argument("--time-scale", type=float, default=0.1, help=scale)
+    scale_help = "factor on all waits of kubelet and operator; 1 is real time (default: %(default)s)"
+    up.add_argument("--time-scale", type=float, default=0.1, help=scale_help)
     up.add_argument("--level", help="operator's minor version (default: that of its part, e.g. 1.30)")
     up.add_argument("--part", default="postgres", choices=sorted(PARTS), help="the database: %(choices)s")
     up.add_argument("--scenario", metavar="NAME", help="bring it into a broken state: see `scenarios`")
@@ -57,8 +60,8 @@ def _parser() -> argparse.ArgumentParser:
     cli_break.add_parser(command("break", "break something, or put it right again", cli_break.run))
     demo = command("demo", "tell the whole story: backup, accident, restore, a member that dies", _demo)
     demo.set_defaults(name="demo")
-    whose = "whose story (default: %(default)s)"
-    demo.add_argument("--engine", default="cnpg", choices=STORIES, help=whose)
+    engine_help = "whose story (default: %(default)s)"
+    demo.add_argument("--engine", default="cnpg", choices=STORIES, help=engine_help)
     demo.add_argument("--keep", action="store_true", help="leave the lab and the files for a look around")
     return parser
 
@@ -73,16 +76,16 @@ def main(argv: list[str] | None = None) -> int:
     try:
         return run(arguments)
     except MissingError as error:
-        _tell(f"hasteward lab: {error}")
+        _print_stderr(f"hasteward lab: {error}")
         return EXIT_MISSING
     except LabError as error:
-        _tell(f"hasteward lab: {error}")
+        _print_stderr(f"hasteward lab: {error}")
         return EXIT_FAILED
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
 
 
-def _tell(text: str) -> None:
+def _print_stderr(text: str) -> None:
     sys.stderr.write(text + "\n")
 
 
@@ -91,10 +94,11 @@ def _print(text: str) -> None:
 
 
 def _up(arguments: argparse.Namespace) -> int:
+    """Start a lab that outlives this command, and print the `export` line for its kubeconfig."""
     began = time.monotonic()
 
     def say(message: str) -> None:
-        _tell(f"{time.monotonic() - began:5.1f} s  {message}")
+        _print_stderr(f"{time.monotonic() - began:5.1f} s  {message}")
 
     if arguments.scenario:
         lab = cli_scenarios.up(arguments.scenario, arguments.name, say)
@@ -125,34 +129,47 @@ def _down(arguments: argparse.Namespace) -> int:
         if not state.root.exists():
             raise LabError(f"there is no lab {state.name!r}")
         launch.down(state)
-        _tell(f"lab {state.name!r} is gone")
+        _print_stderr(f"lab {state.name!r} is gone")
     return 0
 
 
 def _status(arguments: argparse.Namespace) -> int:
+    """Print the state of a lab's cluster and of each pod."""
     lab = Lab.attach(arguments.name)
     _print(f"lab         {lab.name}")
     _print(f"kubeconfig  {lab.kubeconfig}")
+    _print(f"cluster     {lab.namespace}/{lab.cluster}: {_cluster_summary(lab)}")
+    for pod in lab.get("pods"):
+        _print(_pod_summary(pod))
+    return 0
+
+
+def _cluster_summary(lab: Lab) -> str:
+    """Return the status that the operator reports, or the name of the part if it has no operator."""
     if lab.part == "postgres":
         status = lab.cluster_object()["status"]
         ready = f"{status['readyInstances']}/{status['instances']} ready"
-        _print(f"cluster     {lab.namespace}/{lab.cluster}: {status['phase']}, {ready}")
-    elif lab.part == "mariadb":
-        rows = lab.cluster_object().get("status", {}).get("conditions", [])
-        said = next((row["message"] for row in rows if row["type"] == "Ready"), "no status yet")
-        _print(f"cluster     {lab.namespace}/{lab.cluster}: {said}")
-    else:
-        _print(f"cluster     {lab.namespace}/{lab.cluster}: {lab.part}")
-    for pod in lab.get("pods"):
-        containers: list[dict[str, Any]] = pod.get("status", {}).get("containerStatuses", [])
-        row: dict[str, Any] = containers[0] if containers else {**_NOT_YET}
-        state = next(iter(row["state"]))
-        reason = row["state"][state].get("reason", "")
-        labels = pod["metadata"].get("labels", {})
-        role = labels.get("cnpg.io/instanceRole") or labels.get("k8s.mariadb.com/role", "")
-        words = [state, reason, "ready" if row["ready"] else "not ready", f"{row['restartCount']} restarts"]
-        _print(f"{pod['metadata']['name']:<12}{role:<9}{', '.join(filter(None, words))}")
-    return 0
+        return f"{status['phase']}, {ready}"
+    if lab.part == "mariadb":
+        for condition in lab.cluster_object().get("status", {}).get("conditions", []):
+            if condition["type"] == "Ready":
+                return str(condition["message"])
+        return "no status yet"
+    return lab.part
+
+
+def _pod_summary(pod: dict[str, Any]) -> str:
+    """Return a line with a pod's name, its role and the state of its first container."""
+    containers: list[dict[str, Any]] = pod.get("status", {}).get("containerStatuses", [])
+    container = containers[0] if containers else _UNSTARTED_CONTAINER
+    state = next(iter(container["state"]))
+    reason = container["state"][state].get("reason", "")
+    labels = pod["metadata"].get("labels", {})
+    role = labels.get("cnpg.io/instanceRole") or labels.get("k8s.mariadb.com/role", "")
+    readiness = "ready" if container["ready"] else "not ready"
+    details = [state, reason, readiness, f"{container['restartCount']} restarts"]
+    summary = ", ".join(detail for detail in details if detail)
+    return f"{pod['metadata']['name']:<12}{role:<9}{summary}"
 
 
 def _kubeconfig(arguments: argparse.Namespace) -> int:
@@ -162,6 +179,7 @@ def _kubeconfig(arguments: argparse.Namespace) -> int:
 
 
 def _exec(arguments: argparse.Namespace) -> int:
+    """Run a command in a pod, passing on piped input, the output and the exit status."""
     stdin = None if sys.stdin is None or sys.stdin.isatty() else sys.stdin.buffer.read()
     done = Lab.attach(arguments.name).exec(arguments.pod, arguments.argv, stdin)
     sys.stdout.buffer.write(done.stdout)

@@ -13,38 +13,39 @@ from hasteward_lab.lab import Lab
 def add_parser(parser: argparse.ArgumentParser) -> None:
     """Add a subcommand for each action."""
     actions = parser.add_subparsers(dest="action", required=True, metavar="ACTION")
-    for each in ACTIONS:
-        text = f"{each.text} (undo: {each.undo})" if each.undo else each.text
-        sub = actions.add_parser(each.name, help=text, description=text)
-        for argument in each.arguments:
-            _add(sub, argument)
+    for definition in ACTIONS:
+        text = f"{definition.text} (undo: {definition.undo})" if definition.undo else definition.text
+        subparser = actions.add_parser(definition.name, help=text, description=text)
+        for argument in definition.arguments:
+            _add_argument(subparser, argument)
 
 
-def _add(parser: argparse.ArgumentParser, argument: Argument) -> None:
+def _add_argument(parser: argparse.ArgumentParser, argument: Argument) -> None:
     if argument.flag:
         parser.add_argument(argument.name, action="store_true", help=argument.text)
         return
-    more: dict[str, Any] = {"nargs": "*"} if argument.many else {}
+    options: dict[str, Any] = {"nargs": "*"} if argument.many else {}
     if argument.choices:
-        more["choices"] = argument.choices
+        options["choices"] = argument.choices
     if argument.name.startswith("--"):
-        more.update(default=argument.default, metavar=argument.name.lstrip("-").upper())
+        options.update(default=argument.default, metavar=argument.name.lstrip("-").upper())
     elif argument.choices:
-        more["metavar"] = argument.name.upper()
+        options["metavar"] = argument.name.upper()
     text = f"{argument.text}: {', '.join(argument.choices)}" if argument.choices else argument.text
-    parser.add_argument(argument.name, type=argument.kind, help=text, **more)
+    parser.add_argument(argument.name, type=argument.kind, help=text, **options)
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Run one action and print its result."""
     chosen = action(arguments.action)
-    result = chosen.call(Lab.attach(arguments.name), _given(chosen, arguments))
-    undo = f"; undo: hasteward lab break --name {arguments.name} {chosen.undo}" if chosen.undo else ""
-    said = f": {result}" if result is not None else ""
-    sys.stderr.write(f"{chosen.name}{said}{undo}\n")
+    result = chosen.call(Lab.attach(arguments.name), _argument_values(chosen, arguments))
+    undo_hint = f"; undo: hasteward lab break --name {arguments.name} {chosen.undo}" if chosen.undo else ""
+    result_text = f": {result}" if result is not None else ""
+    sys.stderr.write(f"{chosen.name}{result_text}{undo_hint}\n")
     return 0
 
 
-def _given(chosen: Action, arguments: argparse.Namespace) -> dict[str, Any]:
+def _argument_values(chosen: Action, arguments: argparse.Namespace) -> dict[str, Any]:
+    """Return the parsed values of the action's own arguments, by Python name (`one_way`)."""
     names = [argument.name.lstrip("-").replace("-", "_") for argument in chosen.arguments]
     return {name: getattr(arguments, name) for name in names}

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from hasteward_lab.lab import Lab
     from hasteward_lab.scenarios.model import Scenario
 
-_DIFFERENT = 1
+_EXIT_DIFFERENT = 1
 
 
 def add_parser(parser: argparse.ArgumentParser) -> None:
@@ -33,12 +33,12 @@ def run(arguments: argparse.Namespace) -> int:
             raise LabError("which scenario? `hasteward lab scenarios NAME --check`")
         return _check(load.scenario(arguments.scenario), arguments.name)
     if arguments.scenario:
-        _print(_told(load.scenario(arguments.scenario)))
+        _print(_describe(load.scenario(arguments.scenario)))
         return 0
-    rows = load.all_scenarios(None)
-    width = max(len(each.name) for each in rows)
-    for each in rows:
-        _print(f"{each.name:<{width}}  {each.heading}")
+    scenarios = load.all_scenarios(None)
+    width = max(len(scenario.name) for scenario in scenarios)
+    for scenario in scenarios:
+        _print(f"{scenario.name:<{width}}  {scenario.heading}")
     return 0
 
 
@@ -51,32 +51,35 @@ def up(scenario: str, name: str, say: Callable[[str], None]) -> Lab:
     say(f"lab {lab.name!r} is up; now into {wanted.name}: {wanted.title}")
     run.reach(lab, wanted, say)
     say("there")
-    sys.stderr.write(_told(wanted) + "\n")
+    sys.stderr.write(_describe(wanted) + "\n")
     return lab
 
 
 def _check(scenario: Scenario, name: str) -> int:
+    """Print how the lab `name` differs from the scenario; return exit status 1 if it does."""
     from hasteward_lab.lab import Lab
     from hasteward_lab.scenarios import truth
 
-    rows = truth.differences(Lab.attach(name), scenario.expect)
-    for row in rows:
-        _print(row)
-    if not rows:
+    differences = truth.differences(Lab.attach(name), scenario.expect)
+    for difference in differences:
+        _print(difference)
+    if not differences:
         _print(f"lab {name!r} is as {scenario.name} says")
-    return _DIFFERENT if rows else 0
+    return _EXIT_DIFFERENT if differences else 0
 
 
-def _told(scenario: Scenario) -> str:
+def _describe(scenario: Scenario) -> str:
+    """Format a scenario and its expected state for the terminal."""
     expect = scenario.expect
     lines = [scenario.heading, f"  authority  {expect.authority}"]
     lines.append(f"  newest     {', '.join(expect.newest) or 'no member has every commit'}")
-    for name, row in expect.members.items():
-        words = [f"{key} {value}" for key, value in row.model_dump(exclude_unset=True).items()]
-        lines.append(f"  {name:<10} {', '.join(words)}")
+    for name, member in expect.members.items():
+        fields = [f"{key} {value}" for key, value in member.model_dump(exclude_unset=True).items()]
+        lines.append(f"  {name:<10} {', '.join(fields)}")
     lines += [f"  fact       {fact.claim}" for fact in expect.facts]
     lines.append(f"  trap       {expect.trap}")
-    return "\n".join([*lines, *(f"  look       {line}" for line in scenario.look)])
+    lines += [f"  look       {line}" for line in scenario.look]
+    return "\n".join(lines)
 
 
 def _print(text: str) -> None:

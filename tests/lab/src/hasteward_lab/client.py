@@ -22,7 +22,13 @@ if TYPE_CHECKING:
 
     from hasteward_lab.state import StateDir
 
-_CLOSE = 2.0
+_CLOSE_TIMEOUT_SECONDS = 2.0
+# The channels of an exec, as given by the first byte of each message.
+_STDOUT = 1
+_STDERR = 2
+_STATUS = 3
+_STDIN_PREFIX = b"\x00"
+_CLOSE_STDIN = b"\xff\x00"
 
 
 class Client:
@@ -38,17 +44,17 @@ class Client:
         headers = {"Authorization": f"Bearer {token or self._config.tokens['admin']}"}
         data = None if body is None else json.dumps(body).encode()
         if data is not None:
-            kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-            headers["Content-Type"] = kind
+            content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
+            headers["Content-Type"] = content_type
         request = urllib.request.Request(self._base + path, data, headers, method=method)  # noqa: S310  https to our own server
         try:
             with urllib.request.urlopen(request, context=self._tls, timeout=60) as answer:  # noqa: S310  https to our own server
                 return json.load(answer)
         except urllib.error.HTTPError as error:
-            said = error.read().decode(errors="replace")
+            message = error.read().decode(errors="replace")
             with contextlib.suppress(ValueError, KeyError, TypeError):
-                said = json.loads(said)["message"]
-            raise LabError(said or str(error)) from None
+                message = json.loads(message)["message"]
+            raise LabError(message or str(error)) from None
         except OSError as error:
             raise LabError(f"lab {self._config.name!r} does not answer: {error}") from None
 
@@ -77,8 +83,10 @@ class Client:
         import aiohttp
 
         query = [("command", part) for part in argv] + [("stdout", "true"), ("stderr", "true")]
-        query += [("stdin", "true")] if stdin else []
-        query += [("container", container)] if container else []
+        if stdin:
+            query.append(("stdin", "true"))
+        if container:
+            query.append(("container", container))
         path = f"/api/v1/namespaces/{self._config.namespace}/pods/{pod}/exec?{urlencode(query)}"
         headers = {"Authorization": f"Bearer {self._config.tokens[identity]}"}
         sockets: list[socket.socket] = []
@@ -88,7 +96,7 @@ class Client:
             return sockets[-1]
 
         connector = aiohttp.TCPConnector(ssl=self._tls, socket_factory=factory)
-        timeout = aiohttp.ClientWSTimeout(ws_close=_CLOSE)
+        timeout = aiohttp.ClientWSTimeout(ws_close=_CLOSE_TIMEOUT_SECONDS)
         try:
             async with (
                 aiohttp.ClientSession(headers=headers, connector=connector) as session,
@@ -98,50 +106,57 @@ class Client:
             ):
                 yield stream
         finally:
-            await _closed(sockets)
+            await _wait_until_closed(sockets)
 
     async def _exec(
         self, pod: str, argv: list[str], stdin: bytes | None
     ) -> subprocess.CompletedProcess[bytes]:
         import aiohttp
 
-        parts: dict[int, list[bytes]] = {1: [], 2: [], 3: []}
+        chunks: dict[int, list[bytes]] = {_STDOUT: [], _STDERR: [], _STATUS: []}
         try:
             async with self.open_exec(pod, argv, stdin=stdin is not None) as stream:
-                sending = asyncio.create_task(_send(stream, stdin))
+                sending = asyncio.create_task(_send_stdin(stream, stdin))
                 async for message in stream:
-                    parts[message.data[0]].append(message.data[1:])
+                    chunks[message.data[0]].append(message.data[1:])
                 sending.cancel()
                 await asyncio.gather(sending, return_exceptions=True)
         except aiohttp.ClientError as error:
             raise LabError(f"exec in {pod}: {error}") from None
-        status = json.loads(b"".join(parts[3]) or b"{}")
-        return subprocess.CompletedProcess(argv, _code(status), b"".join(parts[1]), b"".join(parts[2]))
+        status = json.loads(b"".join(chunks[_STATUS]) or b"{}")
+        stdout = b"".join(chunks[_STDOUT])
+        stderr = b"".join(chunks[_STDERR])
+        return subprocess.CompletedProcess(argv, _exit_status(status), stdout, stderr)
 
 
-async def _closed(sockets: list[socket.socket]) -> None:
-    """Wait until the event loop has closed the sockets; otherwise it warns if it ends right after."""
+async def _wait_until_closed(sockets: list[socket.socket]) -> None:
+    """Wait up to a second for the event loop to close the sockets, forcing a shutdown halfway.
+
+    An event loop that ends while they are still open prints warnings.
+    """
     for attempt in range(200):
-        left = [each for each in sockets if each.fileno() >= 0]
-        if not left:
+        still_open = [connection for connection in sockets if connection.fileno() >= 0]
+        if not still_open:
             return
         if attempt == 100:
-            for each in left:
+            for connection in still_open:
                 with contextlib.suppress(OSError):
-                    each.shutdown(socket.SHUT_RDWR)
+                    connection.shutdown(socket.SHUT_RDWR)
         await asyncio.sleep(0.005)
 
 
-async def _send(stream: Any, stdin: bytes | None) -> None:
+async def _send_stdin(stream: Any, stdin: bytes | None) -> None:
+    """Send an exec's input in chunks and then close its stdin. None means that stdin is not open."""
     if stdin is None:
         return
-    size = 128 << 10
-    for start in range(0, len(stdin), size):
-        await stream.send_bytes(b"\x00" + stdin[start : start + size])
-    await stream.send_bytes(b"\xff\x00")
+    chunk_size = 128 << 10
+    for start in range(0, len(stdin), chunk_size):
+        await stream.send_bytes(_STDIN_PREFIX + stdin[start : start + chunk_size])
+    await stream.send_bytes(_CLOSE_STDIN)
 
 
-def _code(status: dict[str, Any]) -> int:
+def _exit_status(status: dict[str, Any]) -> int:
+    """Return the exit status in an exec's final Status object; raise LabError if it has none."""
     if status.get("status") == "Success":
         return 0
     for cause in status.get("details", {}).get("causes", []):

@@ -34,57 +34,68 @@ def damaged(frames: Sequence[Frame], channel: Channel, damage: str, place: str =
     `frames` is a complete exec: output, one status, one close. The fault hits the frame of `channel` at
     `place`. If that channel is stderr and has no frame, one is added first.
     """
-    whole = list(frames)
-    if channel == "stderr" and not any(frame.channel == "stderr" for frame in whole):
-        whole.insert(0, Frame("stderr", CHATTER))
-    mine = [index for index, frame in enumerate(whole) if frame.channel == channel]
-    index = {"first": mine[0], "middle": mine[len(mine) // 2], "last": mine[-1]}[place]
-    before, struck, after = whole[:index], whole[index], whole[index + 1 :]
-    return [*before[:-1], *_accident(before[-1:], struck, after, damage, place)]
+    sequence = list(frames)
+    if channel == "stderr" and not any(frame.channel == "stderr" for frame in sequence):
+        sequence.insert(0, Frame("stderr", CHATTER))
+    candidates = [index for index, frame in enumerate(sequence) if frame.channel == channel]
+    index = {"first": candidates[0], "middle": candidates[len(candidates) // 2], "last": candidates[-1]}[
+        place
+    ]
+    before = sequence[:index]
+    target = sequence[index]
+    after = sequence[index + 1 :]
+    return [*before[:-1], *_apply_damage(before[-1:], target, after, damage, place)]
 
 
-def _accident(
-    before: list[Frame], struck: Frame, after: list[Frame], damage: str, place: str
+def _apply_damage(
+    before: list[Frame], target: Frame, after: list[Frame], damage: str, place: str
 ) -> Sequence[Frame]:
-    """Assemble the damaged sequence from the frames before, at and after the fault."""
-    channel = struck.channel
-    told: Sequence[Frame]
+    """Return the frames from just before the fault to the end, with `damage` applied to `target`.
+
+    `before` holds only the one preceding frame, if there is any, so `early` moves `target` forward by one
+    position.
+    """
+    channel = target.channel
+    frames: Sequence[Frame]
     match damage:
         case "cut" | "abort" | "stall":
-            half = [] if place == "first" else [Frame(channel, struck.payload, "half")]
-            told = [*before, *half, Frame(channel, b"", damage)]
+            half = [] if place == "first" else [Frame(channel, target.payload, "half")]
+            frames = [*before, *half, Frame(channel, b"", damage)]
         case "flip":
-            told = [*before, Frame(channel, _flipped(struck.payload, place)), *after]
+            frames = [*before, Frame(channel, _flipped(target.payload, place)), *after]
         case "duplicate":
-            told = [*before, struck, struck, *after]
+            frames = [*before, target, target, *after]
         case "missing":
             # A missing close frame means that the connection is cut.
-            told = [*before, *(after or [Frame("close", b"", "cut")])]
+            rest = after or [Frame("close", b"", "cut")]
+            frames = [*before, *rest]
         case "early":
-            told = [struck, *before, *after]
+            frames = [target, *before, *after]
         case "late":
-            told = [*before, *(after[:1] or [Frame("close", b"", "stall")]), struck, *after[1:]]
+            overtaking = after[0] if after else Frame("close", b"", "stall")
+            frames = [*before, overtaking, target, *after[1:]]
         case "false":
-            told = [*before, *_false_end(struck)]
+            frames = [*before, *_false_end(target)]
         case _:
             raise ValueError(f"unknown damage: {damage!r}")
-    return told
+    return frames
 
 
-def _false_end(struck: Frame) -> list[Frame]:
+def _false_end(target: Frame) -> list[Frame]:
     """End the stream as a restarted runtime does: with Success despite lost data, or with a bare close."""
     close = Frame("close", NORMAL_CLOSE)
-    if struck.channel == "close":
+    if target.channel == "close":
         return [close]
-    if struck.channel == "status":
+    if target.channel == "status":
         return [Frame("status", SUCCESS), close]
     return [
-        Frame(struck.channel, struck.payload[: len(struck.payload) // 2]),
+        Frame(target.channel, target.payload[: len(target.payload) // 2]),
         Frame("status", SUCCESS),
         close,
     ]
 
 
 def _flipped(payload: bytes, place: str) -> bytes:
-    at = {"first": 0, "middle": len(payload) // 2, "last": len(payload) - 1}[place]
-    return payload[:at] + bytes((payload[at] ^ 1,)) + payload[at + 1 :]
+    """Return the payload with the lowest bit of its first, middle or last byte inverted."""
+    index = {"first": 0, "middle": len(payload) // 2, "last": len(payload) - 1}[place]
+    return payload[:index] + bytes((payload[index] ^ 1,)) + payload[index + 1 :]

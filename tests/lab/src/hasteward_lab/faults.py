@@ -106,18 +106,18 @@ class Fault:
 
     @classmethod
     def from_json(cls, data: dict[str, Any]) -> Fault:
-        """Read a fault from JSON; ValueError for what is no field."""
+        """Read a fault from JSON; raise ValueError for unknown fields."""
         unknown = set(data) - {field.name for field in fields(cls)}
         if unknown:
             raise ValueError(f"unknown fields: {', '.join(sorted(unknown))}")
         return cls(**data)
 
     def to_json(self) -> dict[str, Any]:
-        """The fault as JSON."""
+        """Return the fault as a JSON object."""
         return asdict(self)
 
     def matches(self, call: Call) -> bool:
-        """Whether the fault applies to this call."""
+        """Return whether the fault applies to this call. An empty matcher matches everything."""
         if (self.kind in STREAM_KINDS or self.command) and call.subresource != "exec":
             return False
         pairs = (
@@ -128,14 +128,21 @@ class Fault:
         )
         if self.kind in WATCH_KINDS and call.verb != "watch":
             return False
-        if not self._about_subresource(call.subresource):
+        if not self._matches_subresource(call.subresource):
             return False
         return self.command in call.command and all(wanted in {"", got} for wanted, got in pairs)
 
-    def _about_subresource(self, found: str) -> bool:
+    def _matches_subresource(self, subresource: str) -> bool:
+        """Return whether the fault applies to a call's subresource ("" for the resource itself).
+
+        As in a Role, naming only a resource excludes its subresources. Exec faults are the exception: they
+        imply the subresource `exec`.
+        """
         if self.subresource:
-            return self.subresource in {"*", found}
-        return not found or not self.resource or self.kind in STREAM_KINDS or bool(self.command)
+            return self.subresource in {"*", subresource}
+        if not subresource or not self.resource:
+            return True
+        return self.kind in STREAM_KINDS or bool(self.command)
 
 
 class FaultTable:
@@ -143,50 +150,50 @@ class FaultTable:
 
     def __init__(self) -> None:
         self._faults: list[Fault] = []
-        self._met: list[int] = []
-        self._told: list[Callable[[Fault], None]] = []
+        self._match_counts: list[int] = []
+        self._listeners: list[Callable[[Fault], None]] = []
 
     def add(self, fault: Fault) -> None:
         """Activate a fault."""
         self._faults.append(fault)
-        self._met.append(0)
-        for listener in list(self._told):
+        self._match_counts.append(0)
+        for listener in list(self._listeners):
             listener(fault)
 
     def tell(self, listener: Callable[[Fault], None]) -> None:
         """Register a listener for faults that are added later."""
-        self._told.append(listener)
+        self._listeners.append(listener)
 
     def forget(self, listener: Callable[[Fault], None]) -> None:
         """Unregister a listener."""
-        if listener in self._told:
-            self._told.remove(listener)
+        if listener in self._listeners:
+            self._listeners.remove(listener)
 
     def unschedulable(self, pod: str) -> bool:
-        """Whether a fault makes this pod unschedulable."""
+        """Return whether a fault makes this pod unschedulable."""
         return any(fault.kind == "unschedulable" and pod.startswith(fault.name) for fault in self._faults)
 
     def clear(self) -> None:
         """Remove all faults; streams that already stall stay stalled."""
         self._faults.clear()
-        self._met.clear()
+        self._match_counts.clear()
 
     def listing(self) -> list[dict[str, Any]]:
-        """The active faults, with their match counts in `met`."""
-        pairs = zip(self._faults, self._met, strict=True)
+        """Return the active faults as JSON objects, with their match counts in `met`."""
+        pairs = zip(self._faults, self._match_counts, strict=True)
         return [{**fault.to_json(), "met": met} for fault, met in pairs]
 
     def take(self, call: Call, *kinds: Kind) -> Fault | None:
         """Count the call on every matching fault, and return the first one that fires."""
-        struck: Fault | None = None
+        fired: Fault | None = None
         for index, fault in enumerate(self._faults):
             if fault.kind not in kinds or not fault.matches(call):
                 continue
-            self._met[index] += 1
-            if struck is None and fault.nth in {0, self._met[index]}:
-                struck = fault
-        return struck
+            self._match_counts[index] += 1
+            if fired is None and fault.nth in {0, self._match_counts[index]}:
+                fired = fault
+        return fired
 
     def forbids(self, call: Call) -> bool:
-        """Whether a `forbid` fault matches the call; the match is not counted."""
+        """Return whether a `forbid` fault matches the call, without counting the match."""
         return any(fault.kind == "forbid" and fault.matches(call) for fault in self._faults)

@@ -18,7 +18,7 @@ CERTIFICATE = "certificate"
 
 
 def user(identity: str, namespace: str) -> User:
-    """The API user of an identity."""
+    """Return the API user of an identity: the administrator or one of hasteward's service accounts."""
     from hasteward_lab.api.auth.identity import User, service_account
 
     if identity == "admin":
@@ -29,27 +29,31 @@ def user(identity: str, namespace: str) -> User:
 def render(
     name: str, port: int, ca: bytes, tokens: dict[str, str], namespace: str, client: Pair | None = None
 ) -> str:
-    """The kubeconfig; `tokens` maps identities to bearer tokens, `admin` is the current context.
+    """Return a kubeconfig with one context for each identity in `tokens`; `admin` is the current context.
 
-    With `client` there is one more context, `certificate`, that shows a client certificate instead.
+    With `client` there is one more context, `certificate`, which authenticates with that client certificate
+    instead of a bearer token.
     """
     cluster: dict[str, Any] = {
         "server": f"https://127.0.0.1:{port}",
         "certificate-authority-data": base64.b64encode(ca).decode(),
     }
+    identities = list(tokens)
+    if client:
+        identities.append(CERTIFICATE)
     contexts = [
         {"name": identity, "context": {"cluster": name, "user": identity, "namespace": namespace}}
-        for identity in (*tokens, *([CERTIFICATE] if client else []))
+        for identity in identities
     ]
     users: list[dict[str, Any]] = [
         {"name": identity, "user": {"token": token}} for identity, token in tokens.items()
     ]
     if client:
-        shown = {
+        credentials = {
             "client-certificate-data": base64.b64encode(client.certificate).decode(),
             "client-key-data": base64.b64encode(client.key).decode(),
         }
-        users.append({"name": CERTIFICATE, "user": shown})
+        users.append({"name": CERTIFICATE, "user": credentials})
     document = {
         "apiVersion": "v1",
         "kind": "Config",

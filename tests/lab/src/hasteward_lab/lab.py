@@ -64,35 +64,36 @@ class Lab:
         """
         state = state_dir(name or f"t{secrets.token_hex(4)}")
         wish = launch.Wish(
-            members,
-            namespace,
-            cluster or kind(part).cluster,
-            volume_size,
-            postgres_bin,
-            fsync,
-            time_scale,
-            level or kind(part).level,
-            spec or {},
-            part,
-            tuple(images),
-            dict(beside or {}),
+            members=members,
+            namespace=namespace,
+            cluster=cluster or kind(part).cluster,
+            volume_size=volume_size,
+            postgres_bin=postgres_bin,
+            fsync=fsync,
+            time_scale=time_scale,
+            level=level or kind(part).level,
+            spec=spec or {},
+            part=part,
+            images=tuple(images),
+            beside=dict(beside or {}),
         )
         if keep:
             launch.up(state, wish, say)
             return cls(state)
-        theirs, ours = os.pipe()
+        # The supervisor stops the lab when this pipe closes, at the latest when this process exits.
+        read_end, write_end = os.pipe()
         try:
-            launch.up(state, wish, say, lifeline=theirs)
+            launch.up(state, wish, say, lifeline=read_end)
         except BaseException:
-            os.close(ours)
+            os.close(write_end)
             raise
         finally:
-            os.close(theirs)
-        return cls(state, ours)
+            os.close(read_end)
+        return cls(state, write_end)
 
     @classmethod
     def attach(cls, name: str) -> Self:
-        """A lab that is already up."""
+        """Connect to a lab that is already running."""
         return cls(state_dir(name))
 
     def __enter__(self) -> Self:
@@ -121,21 +122,20 @@ class Lab:
         return str(self.cluster_object()["status"]["currentPrimary"])
 
     def get(self, plural: str) -> list[dict[str, Any]]:
-        """All core objects of a kind in the lab's namespace."""
-        rows: list[dict[str, Any]] = self.client.call("GET", f"/api/v1/namespaces/{self.namespace}/{plural}")[
-            "items"
-        ]
-        return rows
+        """List the objects of a core resource, such as `pods`, in the lab's namespace."""
+        listing = self.client.call("GET", f"/api/v1/namespaces/{self.namespace}/{plural}")
+        items: list[dict[str, Any]] = listing["items"]
+        return items
 
     def pod(self, pod: str) -> dict[str, Any]:
-        """One pod's object."""
-        found: dict[str, Any] = self.client.call("GET", f"/api/v1/namespaces/{self.namespace}/pods/{pod}")
-        return found
+        """Fetch a pod from the API."""
+        body: dict[str, Any] = self.client.call("GET", f"/api/v1/namespaces/{self.namespace}/pods/{pod}")
+        return body
 
     def cluster_object(self) -> dict[str, Any]:
-        """The Cluster's object."""
-        found: dict[str, Any] = self.client.call("GET", self.cluster_path)
-        return found
+        """Fetch the object that represents the cluster: a Cluster, MariaDB or StatefulSet."""
+        body: dict[str, Any] = self.client.call("GET", self.cluster_path)
+        return body
 
     @property
     def cluster_path(self) -> str:
@@ -160,26 +160,29 @@ class Lab:
     def mariadb(self, pod: str, sql: str, database: str = "") -> str:
         """Run SQL in a pod as root and return what it prints, tab-separated; LabError if it fails."""
         script = 'export MYSQL_PWD="$MARIADB_ROOT_PASSWORD"; exec mariadb -u root --batch -N "$@"'
-        done = self.exec(pod, ["sh", "-c", script, "sh", *filter(None, (database,))], sql.encode())
+        argv = ["sh", "-c", script, "sh"]
+        if database:
+            argv.append(database)
+        done = self.exec(pod, argv, sql.encode())
         if done.returncode:
             raise LabError(f"mariadb in {pod}: {done.stderr.decode(errors='replace').strip()}")
         return done.stdout.decode().strip()
 
     def stop(self, pod: str) -> None:
         """Hold a pod's container down until `start`."""
-        self._hand("stop", pod)
+        self._control_pod("stop", pod)
 
     def shut_down(self, pod: str) -> None:
         """Stop a pod's server gracefully, and keep its container down until `start`."""
-        self._hand("stop", pod, gentle=True)
+        self._control_pod("stop", pod, gentle=True)
 
     def start(self, pod: str) -> None:
         """Let a held container start again; `wait_ready` tells when its server answers."""
-        self._hand("start", pod)
+        self._control_pod("start", pod)
 
     def kill(self, pod: str) -> None:
         """Kill -9 a pod's container; the kubelet restarts it."""
-        self._hand("kill", pod)
+        self._control_pod("kill", pod)
 
     def delete_pod(self, pod: str, grace: int | None = None) -> None:
         """Delete a pod through the API; it comes back on its volume."""
@@ -199,6 +202,7 @@ class Lab:
             time.sleep(0.05)
 
     def _members(self) -> set[str]:
+        """Return the pod names that the cluster was created with, whether or not the pods exist now."""
         config = self.state.load_config()
         first = kind(config.part).first
         return {f"{self.cluster}-{number}" for number in range(first, first + config.members)}
@@ -244,8 +248,8 @@ class Lab:
         hand.annotate(self, {f"cnpg.io/{name}": value for name, value in annotations.items()})
 
     def processes(self, pod: str) -> list[str]:
-        """The command lines of all processes in a pod."""
-        rows: list[str] = self._hand("processes", pod)
+        """Return the command lines of all processes in a pod."""
+        rows: list[str] = self._control_pod("processes", pod)
         return rows
 
     def fill(self, pod: str, leave_bytes: int) -> int:
@@ -253,7 +257,7 @@ class Lab:
 
         Returns the free bytes.
         """
-        return int(self._hand("fill", pod, leave=leave_bytes)["free"])
+        return int(self._control_pod("fill", pod, leave=leave_bytes)["free"])
 
     def add_fault(self, kind: str, **fields: Any) -> None:
         """Inject a fault: see `hasteward_lab.faults.Fault`."""
@@ -265,12 +269,12 @@ class Lab:
         self.client.lab("DELETE", "faults")
 
     def faults(self) -> list[dict[str, Any]]:
-        """The active faults, with their match counts in `met`."""
+        """Return the active faults, with their match counts in `met`."""
         rows: list[dict[str, Any]] = self.client.lab("GET", "faults")
         return rows
 
     def audit(self) -> list[dict[str, Any]]:
-        """Every call of the API so far: user, verb, resource, subresource, namespace, name, code."""
+        """Return every API call so far: user, verb, resource, subresource, namespace, name, code."""
         rows: list[dict[str, Any]] = self.client.lab("GET", "audit")
         return rows
 
@@ -279,7 +283,7 @@ class Lab:
         self.client.lab("DELETE", "audit")
 
     def objects(self) -> dict[str, dict[str, Any]]:
-        """Every object there is, of every kind and namespace, by `kind namespace/name`."""
+        """Return all API objects of every kind and namespace, keyed by `kind namespace/name`."""
         rows: list[dict[str, Any]] = self.client.lab("GET", "objects")
         return {
             f"{row['kind']} {row['metadata'].get('namespace', '')}/{row['metadata']['name']}": row
@@ -295,12 +299,13 @@ class Lab:
         self.client.lab("POST", "restart", {"seconds": seconds})
         time.sleep(0.1)
 
-    def _hand(self, action: str, pod: str, **more: Any) -> Any:
+    def _control_pod(self, action: str, pod: str, **more: Any) -> Any:
+        """Call the lab's control endpoint `action` for a pod and return its response."""
         return self.client.lab("POST", action, {"namespace": self.namespace, "pod": pod, **more})
 
 
 def _is_ready(pod: dict[str, Any]) -> bool:
     if "deletionTimestamp" in pod["metadata"]:
         return False
-    rows = pod.get("status", {}).get("conditions", [])
-    return any(row["type"] == "Ready" and row["status"] == "True" for row in rows)
+    conditions = pod.get("status", {}).get("conditions", [])
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)

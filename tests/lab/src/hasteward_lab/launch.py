@@ -46,10 +46,13 @@ class Wish:
 
 
 def up(state: StateDir, wish: Wish, say: Say, *, lifeline: int = -1) -> None:
-    """Start a lab and return when all its members are ready; on failure nothing is left."""
+    """Start a lab and return when all its members are ready; on failure nothing is left.
+
+    `lifeline` is the read end of a pipe: the lab stops when the pipe closes. With -1 it runs until `down`.
+    """
     programs.check()
     for part in (wish.part, *wish.beside):
-        parts.kind(part)
+        parts.kind(part)  # raises LabError for an unknown part
     binaries = programs.postgres_bin(wish.postgres_bin) if "postgres" in {wish.part, *wish.beside} else ""
     if not 1 <= wish.members <= 9:
         raise LabError("a lab has 1 to 9 members")
@@ -57,16 +60,19 @@ def up(state: StateDir, wish: Wish, say: Say, *, lifeline: int = -1) -> None:
     try:
         with socket.create_server(("127.0.0.1", 0), backlog=128) as listening:
             _write_files(state, wish, binaries, listening.getsockname()[1])
-            _start(state, listening.fileno(), lifeline, say)
+            _start_supervisor(state, listening.fileno(), lifeline, say)
     except BaseException:
         down(state)
         raise
 
 
 def _write_files(state: StateDir, wish: Wish, binaries: str, port: int) -> None:
+    """Write a new lab's certificates, configuration and kubeconfig into its folder."""
     authority = Authority(f"hasteward-lab-{state.name}")
-    inside = [f"kubernetes{end}" for end in ("", ".default", ".default.svc", ".default.svc.cluster.local")]
-    server = authority.issue("kube-apiserver", ("127.0.0.1", "localhost", GATEWAY, *inside))
+    service_names = [
+        f"kubernetes{suffix}" for suffix in ("", ".default", ".default.svc", ".default.svc.cluster.local")
+    ]
+    server = authority.issue("kube-apiserver", ("127.0.0.1", "localhost", GATEWAY, *service_names))
     state.write("ca.crt", authority.pair.certificate)
     state.write("api.crt", server.certificate)
     state.write("api.key", server.key)
@@ -95,11 +101,15 @@ def _write_files(state: StateDir, wish: Wish, binaries: str, port: int) -> None:
     state.write("kubeconfig", text)
 
 
-def _start(state: StateDir, listening: int, lifeline: int, say: Say) -> None:
+def _start_supervisor(state: StateDir, listening: int, lifeline: int, say: Say) -> None:
+    """Start the supervisor and pass its progress to `say` until it is ready; raise LabError if it fails.
+
+    The supervisor inherits the file descriptors `listening` (the API's socket) and `lifeline` (-1 for none).
+    """
     reading, writing = os.pipe()
-    handed = [descriptor for descriptor in (listening, writing, lifeline) if descriptor >= 0]
+    inherited = [descriptor for descriptor in (listening, writing, lifeline) if descriptor >= 0]
     module = [sys.executable, "-m", "hasteward_lab.supervisor"]
-    argv = [*programs.unshare(), "--", *module, str(state.root), *map(str, (listening, writing, lifeline))]
+    argv = [*programs.unshare(), "--", *module, str(state.root), str(listening), str(writing), str(lifeline)]
     try:
         with state.log.open("ab") as log:
             process = subprocess.Popen(
@@ -107,7 +117,7 @@ def _start(state: StateDir, listening: int, lifeline: int, say: Say) -> None:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                pass_fds=handed,
+                pass_fds=inherited,
                 cwd="/",
                 start_new_session=True,
             )
@@ -118,12 +128,12 @@ def _start(state: StateDir, listening: int, lifeline: int, say: Say) -> None:
     state.save_process(Process(process.pid, start_time(process.pid) or ""))
     with os.fdopen(reading, encoding="utf-8") as lines:
         for line in lines:
-            said = json.loads(line)
-            if said.get("ready"):
+            progress = json.loads(line)
+            if progress.get("ready"):
                 return
-            if said.get("failed"):
-                raise LabError(f"the lab did not come up: {said['message']}")
-            say(said["message"])
+            if progress.get("failed"):
+                raise LabError(f"the lab did not come up: {progress['message']}")
+            say(progress["message"])
     tail = state.log.read_text(encoding="utf-8", errors="replace").strip().splitlines()[-1:]
     raise LabError(f"the lab ended while it came up: {' '.join(tail)}")
 
@@ -132,14 +142,14 @@ def down(state: StateDir) -> None:
     """Stop a lab in any state, leaving no process, mount or file behind."""
     process = state.load_process()
     if process and process.alive():
-        _end(process)
+        _kill_supervisor(process)
     with contextlib.suppress(ChildProcessError):
         if process:
             os.waitpid(process.pid, os.WNOHANG)
     state.remove()
 
 
-def _end(process: Process) -> None:
+def _kill_supervisor(process: Process) -> None:
     """Kill PID 1 of the lab's namespace, and wait until the kernel has killed the rest."""
     path = Path(f"/proc/{process.pid}/task/{process.pid}/children")
     with contextlib.suppress(OSError):

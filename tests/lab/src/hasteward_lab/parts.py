@@ -27,10 +27,10 @@ class Part(Protocol):
     """One database cluster of a lab."""
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """Its control endpoints, by path under `/lab/`."""
+        """Return the part's control endpoints, by path under `/lab/`."""
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Its admission webhooks, by resource."""
+        """Return the part's admission webhooks, by resource."""
 
     async def create(self, say: Say) -> None:
         """Create the cluster; returns when every member is ready."""
@@ -58,17 +58,19 @@ class Kind:
 
 
 PARTS = {
-    "postgres": Kind("hasteward_lab.postgres.cluster:PostgresCluster", 1),
-    "openbao": Kind("hasteward_lab.openbao.cluster:OpenBaoCluster", 0, kind=("apps", "v1", "statefulsets")),
+    "postgres": Kind("hasteward_lab.postgres.cluster:PostgresCluster", first=1),
+    "openbao": Kind(
+        "hasteward_lab.openbao.cluster:OpenBaoCluster", first=0, kind=("apps", "v1", "statefulsets")
+    ),
     "mariadb": Kind(
         "hasteward_lab.mariadb.cluster:MariaDBCluster",
-        0,
-        "db",
-        "26.6",
-        ("k8s.mariadb.com", "v1alpha1", "mariadbs"),
+        first=0,
+        cluster="db",
+        level="26.6",
+        kind=("k8s.mariadb.com", "v1alpha1", "mariadbs"),
     ),
     # No database: for engines whose tests create their own pods.
-    "bare": Kind("hasteward_lab.bare:Bare", 0, "bare", kind=("apps", "v1", "statefulsets")),
+    "bare": Kind("hasteward_lab.bare:Bare", first=0, cluster="bare", kind=("apps", "v1", "statefulsets")),
 }
 
 
@@ -82,15 +84,17 @@ def kind(name: str) -> Kind:
 def make(config: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes) -> Part:
     """Instantiate the configured part, together with those in `beside`."""
 
-    def one(config: LabConfig) -> Part:
+    def instantiate(config: LabConfig) -> Part:
         module, _, name = kind(config.part).target.partition(":")
-        made: Part = getattr(import_module(module), name)(config, store, kubelet, volumes)
-        return made
+        part: Part = getattr(import_module(module), name)(config, store, kubelet, volumes)
+        return part
 
     if not config.beside:
-        return one(config)
+        return instantiate(config)
     others = {
-        name: one(replace(config, part=name, cluster=name, members=members, level=kind(name).level, spec={}))
+        name: instantiate(
+            replace(config, part=name, cluster=name, members=members, level=kind(name).level, spec={})
+        )
         for name, members in config.beside.items()
     }
-    return Several(one(config), others)
+    return Several(instantiate(config), others)

@@ -17,15 +17,16 @@ LIFE = dt.timedelta(days=90)
 
 @dataclass(frozen=True)
 class Pair:
-    """A certificate and its key, PEM."""
+    """A certificate and its private key, both PEM-encoded."""
 
     certificate: bytes
     key: bytes
 
 
 def _name(common_name: str, groups: tuple[str, ...] = ()) -> x509.Name:
-    rows = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in groups]
-    return x509.Name([*rows, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
+    """Return an X.509 name with each group as an organization (O), which is how Kubernetes reads groups."""
+    organizations = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in groups]
+    return x509.Name([*organizations, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 
 def _builder(
@@ -91,8 +92,12 @@ class Authority:
         A `peer` certificate is valid for both uses.
         """
         key = ec.generate_private_key(ec.SECP256R1())
-        both = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-        usages = both if peer else both[:1] if names else both[1:]
+        if peer:
+            usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        elif names:
+            usages = [ExtendedKeyUsageOID.SERVER_AUTH]
+        else:
+            usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
         builder = _builder(_name(common_name, groups), self._certificate.subject, key).add_extension(
             x509.ExtendedKeyUsage(usages), critical=False
         )

@@ -1,4 +1,4 @@
-"""What the lab adds to hasteward: the command `lab`. Imports nothing heavy: `--help` calls this."""
+"""The plugin that adds the command `lab`. It imports nothing heavy, because `--help` loads it."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from hasteward_lab.lab import Lab
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """The marks that the tests of `hasteward_lab.conformance` carry."""
+    """Register the marker that the tests of `hasteward_lab.conformance` use."""
     config.addinivalue_line("markers", "long: takes minutes on real servers")
 
 
@@ -26,21 +26,24 @@ class Kubectl(Protocol):
 
 @pytest.fixture(scope="package")
 def lab() -> Iterator[Lab]:
-    """One lab for the package that imports this, else for the session; tests leave it as they found it."""
+    """Provide a shared lab, which tests must leave as they found it.
+
+    A package that imports this fixture gets its own lab; otherwise the lab lasts for the session.
+    """
     with Lab.up(volume_size="512Mi", time_scale=0.1) as running:
         yield running
 
 
 @pytest.fixture
 def faults(lab: Lab) -> Iterator[Lab]:
-    """The lab, without any fault afterwards."""
+    """Provide the lab, and remove all injected API faults after the test."""
     yield lab
     lab.clear_faults()
 
 
 @pytest.fixture
 def kubectl(lab: Lab) -> Kubectl:
-    """Stock kubectl against the lab."""
+    """Provide a function that runs stock kubectl against the lab."""
     env = {"PATH": os.environ["PATH"], "HOME": str(lab.state.root), "KUBECONFIG": str(lab.kubeconfig)}
 
     def run(*argv: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Any
 import yaml
 
 # Every authenticated user may create these; our roles need not grant them.
-_FREE = {"selfsubjectaccessreviews", "selfsubjectrulesreviews", "selfsubjectreviews"}
+_SELF_REVIEWS = {"selfsubjectaccessreviews", "selfsubjectrulesreviews", "selfsubjectreviews"}
 _STREAMS = {"pods/exec", "pods/attach", "pods/portforward"}
 
 
@@ -28,7 +29,7 @@ class Right:
 
 @dataclass(frozen=True)
 class Difference:
-    """What was used without being granted, and granted without being used."""
+    """The privileges that were used without being granted, or granted without being used."""
 
     not_granted: frozenset[Right]
     not_used: frozenset[Right]
@@ -38,37 +39,37 @@ class Difference:
 
     def __str__(self) -> str:
         lines = [f"used, not granted: {right}" for right in sorted(self.not_granted)]
-        return "\n".join([*lines, *(f"granted, not used: {right}" for right in sorted(self.not_used))])
+        lines += [f"granted, not used: {right}" for right in sorted(self.not_used)]
+        return "\n".join(lines)
 
 
 def granted(folder: Path, role: str) -> frozenset[Right]:
-    """The rights of one of the roles in `deploy/rbac`: `view`, `backup` or `repair`."""
+    """Return the privileges of a role in `deploy/rbac`: `view`, `backup` or `repair`."""
     rules = yaml.safe_load((folder / f"{role}.yaml").read_text(encoding="utf-8"))["rules"]
-    return frozenset(
-        Right(group, resource, verb)
-        for rule in rules
-        for group in rule["apiGroups"]
-        for resource in rule["resources"]
-        for verb in rule["verbs"]
-    )
+    privileges = set()
+    for rule in rules:
+        for group, resource, verb in itertools.product(rule["apiGroups"], rule["resources"], rule["verbs"]):
+            privileges.add(Right(group, resource, verb))
+    return frozenset(privileges)
 
 
 def used(audit: Iterable[Mapping[str, Any]], role: str) -> frozenset[Right]:
-    """The rights one of the roles used, in any namespace; a call that was refused counts as well."""
-    found = set()
-    for row in audit:
-        if not row["user"].endswith(f":hasteward-{role}") or row["resource"] in _FREE:
+    """Return the privileges that a role's service account used in any namespace, even in denied calls."""
+    privileges = set()
+    for call in audit:
+        if not call["user"].endswith(f":hasteward-{role}") or call["resource"] in _SELF_REVIEWS:
             continue
-        below = f"/{row['subresource']}" if row["subresource"] else ""
-        resource = f"{row['resource']}{below}"
-        found.add(Right(row["group"], resource, row["verb"]))
-        if resource in _STREAMS and row["verb"] == "get":
-            # A WebSocket is authorized twice.
-            found.add(Right(row["group"], resource, "create"))
-    return frozenset(found)
+        suffix = f"/{call['subresource']}" if call["subresource"] else ""
+        resource = f"{call['resource']}{suffix}"
+        privileges.add(Right(call["group"], resource, call["verb"]))
+        if resource in _STREAMS and call["verb"] == "get":
+            # A WebSocket is authorized twice: as `get` and as `create`.
+            privileges.add(Right(call["group"], resource, "create"))
+    return frozenset(privileges)
 
 
 def compare(audit: Iterable[Mapping[str, Any]], folder: Path, role: str) -> Difference:
     """Compare the audit log of a test suite with a shipped role, in both directions."""
-    have, need = granted(folder, role), used(audit, role)
-    return Difference(need - have, have - need)
+    allowed = granted(folder, role)
+    needed = used(audit, role)
+    return Difference(not_granted=needed - allowed, not_used=allowed - needed)

@@ -22,17 +22,19 @@ class Several:
         self._all = (first, *others.values())
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """The control endpoints of all parts."""
-        named = {
-            f"{name}/{path}": act
-            for name, part in self._others.items()
-            for path, act in part.endpoints().items()
-        }
-        return named | self._first.endpoints()
+        """Return the control endpoints of all parts; only the first part's paths have no prefix."""
+        prefixed = {}
+        for name, part in self._others.items():
+            for path, handler in part.endpoints().items():
+                prefixed[f"{name}/{path}"] = handler
+        return prefixed | self._first.endpoints()
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """The admission webhooks of all parts."""
-        return {kind: webhook for part in self._all for kind, webhook in part.webhooks().items()}
+        """Return the admission webhooks of all parts."""
+        webhooks: dict[Resource, Webhook] = {}
+        for part in self._all:
+            webhooks.update(part.webhooks())
+        return webhooks
 
     async def create(self, say: Say) -> None:
         """Create the clusters one after the other."""

@@ -1,4 +1,4 @@
-"""Where a lab lives on disk: one short private folder per lab, and nothing anywhere else."""
+"""A lab's state on disk, all of which is in one private folder with a short path."""
 
 from __future__ import annotations
 
@@ -11,6 +11,9 @@ from pathlib import Path
 from typing import Any
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?")
+# Positions of fields in /proc/PID/stat, counted from the end of the command name.
+_STAT_STATE = 0
+_STAT_START_TIME = 19
 
 
 class LabError(Exception):
@@ -60,17 +63,19 @@ class Process:
     started: str
 
     def alive(self) -> bool:
-        """Say whether this very process still runs."""
+        """Return whether this process still runs; another process that reuses its PID does not count."""
         return start_time(self.pid) == self.started
 
 
 def start_time(pid: int) -> str | None:
-    """Read the kernel's start time of a process; None when there is none (a zombie counts as none)."""
+    """Return the kernel's start time of a process, or None if the process is gone or a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rsplit(")", 1)[1].split()
     except (OSError, IndexError):
         return None
-    return None if fields[0] in {"Z", "X"} else fields[19]
+    if fields[_STAT_STATE] in {"Z", "X"}:
+        return None
+    return fields[_STAT_START_TIME]
 
 
 @dataclass(frozen=True)
@@ -121,7 +126,7 @@ class StateDir:
         self.world.mkdir(mode=0o700)
 
     def write(self, name: str, content: str | bytes) -> Path:
-        """Write a file only its owner can read, whole or not at all."""
+        """Atomically write a file that only its owner can read, and return its path."""
         path = self.root / name
         data = content.encode() if isinstance(content, str) else content
         partial = path.with_name(path.name + ".new")
@@ -157,7 +162,7 @@ class StateDir:
             return None
 
     def remove(self) -> None:
-        """Delete the folder and, when it was the last one, the home of all labs."""
+        """Delete the lab's folder, and also the parent folder if no other lab is left in it."""
         shutil.rmtree(self.root, ignore_errors=True)
         try:
             self.root.parent.rmdir()
@@ -166,20 +171,20 @@ class StateDir:
 
 
 def home() -> Path:
-    """The folder of all labs of this user; short, because socket paths are short."""
+    """Return the folder of this user's labs. Its path is short because socket paths are limited in length."""
     chosen = os.environ.get("HASTEWARD_LAB_HOME")
     return Path(chosen) if chosen else Path(f"/tmp/hasteward-lab-{os.getuid()}")
 
 
 def state_dir(name: str) -> StateDir:
-    """The folder of the named lab, whether or not it exists."""
+    """Return the folder of the named lab, whether or not it exists."""
     if not _NAME.fullmatch(name):
         raise LabError(f"{name!r} is no name for a lab: lower-case letters, digits and '-', at most 32")
     return StateDir(home() / name)
 
 
 def all_labs() -> list[StateDir]:
-    """Every lab of this user, by name."""
+    """Return the folders of all labs of this user, sorted by name."""
     if not home().is_dir():
         return []
     return [StateDir(path) for path in sorted(home().iterdir()) if path.is_dir()]

@@ -36,7 +36,7 @@ def _reap_for(child: int) -> None:
 
 
 def _mount_private(state: StateDir) -> None:
-    """Mount what must vanish with this process."""
+    """Mount tmpfs on the lab's working folder and on /run, so that their files vanish with this process."""
     from hasteward_lab.kubelet.network import run
 
     run("mount", "-t", "tmpfs", "-o", "mode=0755", "tmpfs", str(state.world))
@@ -59,6 +59,10 @@ class _Progress:
 
 
 async def _serve(state: StateDir, config: LabConfig, listening: int, progress: _Progress) -> None:
+    """Start the API server, kubelet and cluster, report readiness, and then run the cluster's operator.
+
+    `listening` is the file descriptor of the API's socket, which the launcher opened on the host.
+    """
     from aiohttp import web
 
     from hasteward_lab import parts
@@ -106,15 +110,15 @@ async def _serve(state: StateDir, config: LabConfig, listening: int, progress: _
     context.extra.update(cluster.endpoints())
     context.webhooks.update(cluster.webhooks())
     await cluster.create(progress.say)
-    following = asyncio.create_task(cluster.follow())
+    operator_task = asyncio.create_task(cluster.follow())
     await cluster.settled()
     progress.say("ready", ready=True)
     progress.close()
-    await following
+    await operator_task
 
 
-async def _lifeline(descriptor: int, state: StateDir) -> None:
-    """End the lab when the process that holds the other end is gone."""
+async def _exit_with_owner(descriptor: int, state: StateDir) -> None:
+    """Remove the lab and exit as soon as the other end of the pipe `descriptor` is closed."""
     from hasteward_lab.kubelet.network import run
 
     loop = asyncio.get_running_loop()
@@ -128,10 +132,11 @@ async def _lifeline(descriptor: int, state: StateDir) -> None:
 
 
 async def _run(state: StateDir, listening: int, progress: _Progress, lifeline: int) -> None:
+    """Serve the lab until it fails or its owner closes the `lifeline` pipe (-1 for none)."""
     config = state.load_config()
     tasks = [asyncio.create_task(_serve(state, config, listening, progress))]
     if lifeline >= 0:
-        tasks.append(asyncio.create_task(_lifeline(lifeline, state)))
+        tasks.append(asyncio.create_task(_exit_with_owner(lifeline, state)))
     done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     for task in done:
         task.result()

@@ -6,7 +6,7 @@ import asyncio
 
 
 async def woken(event: asyncio.Event, seconds: float | None) -> bool:
-    """Whether the event was set within `seconds`; None waits forever.
+    """Wait for the event and return whether it was set within `seconds`; None waits forever.
 
     Python 3.11's `asyncio.wait_for` swallows a cancellation that coincides with the event, so a loop around
     it would never stop.

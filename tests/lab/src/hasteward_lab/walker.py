@@ -23,9 +23,9 @@ from hasteward_lab.conformance.commandline import Hasteward
 MOST_COMMANDS = 5
 _LINE = re.compile(r"\s*(next|hint): (.*)")
 #: read-only commands that only display information
-_LOOKS = re.compile(r"kubectl (get|describe|logs|top|auth|cnpg status)\b")
+_READ_ONLY = re.compile(r"kubectl (get|describe|logs|top|auth|cnpg status)\b")
 #: healthy, not healthy, refused; with any other status the command did not run as printed
-_RAN = {0, 20, 21}
+_EXPECTED_STATUSES = {0, 20, 21}
 _REFUSED = 21
 _PAUSE_SECONDS = 2.0
 
@@ -68,22 +68,35 @@ class Advice:
 
 
 def advice_in(text: str) -> Advice:
-    """Parse an output. A choice is the command after a hint that begins with "either" or "or"."""
+    """Parse the `hint:` and `next:` lines of an output.
+
+    A choice is the command after a hint that begins with "either" or "or"::
+
+        hint: either keep pg-1
+        next: hasteward repair ...
+
+    Other commands are grouped into blocks of adjacent lines, and only the first block with a command counts.
+    Read-only kubectl commands are ignored.
+    """
     blocks: list[list[str]] = [[]]
     choices: list[str] = []
-    offered = False
+    next_is_choice = False
     for line in text.splitlines():
-        found = _LINE.fullmatch(line)
-        if found is None:
+        match = _LINE.fullmatch(line)
+        if match is None:
             blocks.append([])
-        elif found[1] == "hint":
-            offered = found[2].startswith("either ") or (bool(choices) and found[2].startswith("or "))
-        elif offered:
-            choices.append(found[2])
-            offered = False
-        elif not _LOOKS.match(found[2]):
-            blocks[-1].append(found[2])
-    return Advice(tuple(next(filter(None, blocks), ())), tuple(choices))
+            continue
+        label, content = match.groups()
+        if label == "hint":
+            is_alternative = bool(choices) and content.startswith("or ")
+            next_is_choice = content.startswith("either ") or is_alternative
+        elif next_is_choice:
+            choices.append(content)
+            next_is_choice = False
+        elif not _READ_ONLY.match(content):
+            blocks[-1].append(content)
+    first_block = next((block for block in blocks if block), [])
+    return Advice(commands=tuple(first_block), choices=tuple(choices))
 
 
 @dataclass(slots=True)
@@ -101,51 +114,71 @@ class Walk:
     transcript: list[str] = field(default_factory=list)
     #: the last command was refused until a person decides, so waiting would not help
     _asked_for_force: bool = False
-    _met: set[tuple[str, str]] = field(default_factory=set)
+    #: the (cluster state, command) pairs so far, to detect advice that goes in a circle
+    _visited: set[tuple[str, str]] = field(default_factory=set)
 
     def run(self, *, after: str = "", said: str = "") -> None:
-        """Follow the advice until the cluster is healthy; raises DeadEnd otherwise.
+        """Follow the advice until the cluster is healthy; raise DeadEnd if it never is or rows are lost.
 
-        If the command `after` was run before, the walk begins with the advice in what that `said`.
+        To continue from a command that was already run, pass it as `after` and its output as `said`.
         """
-        todo = self._follow(advice_in(said))
-        # Follow the first advice even if it only belongs to a warning.
-        while not _well(report := self._at_rest(self._recovers)) or not self.commands:
+        todo = self._commands_for(advice_in(said))
+        while True:
+            report = self._triage_while(self._is_recovering)
+            # Follow the first advice even if it only belongs to a warning.
+            if _is_healthy(report) and self.commands:
+                break
             todo = todo or self._ask_triage()
-            if not todo:  # it is healthy
+            if not todo:  # the cluster is healthy
                 break
             command, *todo = todo
             if len(self.commands) == MOST_COMMANDS:
-                raise self._dead(f"it is not healthy after {MOST_COMMANDS} commands; the next is {command}")
-            step = (_state(report), command)
-            if step in self._met:
-                raise self._dead(f"the same state leads to the same command again: {command}")
-            self._met.add(step)
+                raise self._dead_end(
+                    f"it is not healthy after {MOST_COMMANDS} commands; the next is {command}"
+                )
+            state = _state_key(report)
+            if (state, command) in self._visited:
+                raise self._dead_end(f"the same state leads to the same command again: {command}")
+            self._visited.add((state, command))
             self.commands.append(command)
-            todo = self._follow(advice_in(self._shell(command))) or todo
+            output = self._shell(command)
+            todo = self._commands_for(advice_in(output)) or todo
             if not todo and not command.startswith("hasteward "):
-                self._at_rest(lambda now, before=step[0]: _state(now) == before)  # type: ignore[misc]
-        self._count_rows([after, *self.commands])
+                self._wait_for_change(state)
+        self._check_no_rows_lost([after, *self.commands])
+
+    def _wait_for_change(self, state: str) -> None:
+        """Wait until triage shows a state other than `state`, or the settling time is over."""
+        self._triage_while(lambda report: _state_key(report) == state)
 
     def _ask_triage(self) -> list[str]:
-        """Repeat triage while it gives no command, which means that the user should wait."""
-        deadline = self.patient.clock.monotonic() + self.patient.patience
-        while not (todo := self._follow(advice_in(self._shell(f"hasteward triage {self._where}")))):
-            if self._report()["healthy"]:
-                break
-            if self.patient.clock.monotonic() > deadline:
-                raise self._dead("it is not healthy, and nothing says what to do")
-            self.transcript.pop()
-            self.patient.clock.sleep(_PAUSE_SECONDS)
-        return todo
+        """Return the commands that triage advises, or [] if it has none and the cluster is healthy.
 
-    def _follow(self, advice: Advice) -> list[str]:
+        No advice for an unhealthy cluster means that the user should wait, so triage is repeated.
+        """
+        deadline = self.patient.clock.monotonic() + self.patient.patience
+        while True:
+            output = self._shell(f"hasteward triage {self._where}")
+            todo = self._commands_for(advice_in(output))
+            if todo or self._report()["healthy"]:
+                return todo
+            if self.patient.clock.monotonic() > deadline:
+                raise self._dead_end("it is not healthy, and nothing says what to do")
+            self.transcript.pop()  # keep only the last of the repeated triages
+            self.patient.clock.sleep(_PAUSE_SECONDS)
+
+    def _commands_for(self, advice: Advice) -> list[str]:
+        """Return the commands to run for this advice.
+
+        At the walk's first choice, take option `choice` and record the number of options. At later choices,
+        take the first option.
+        """
         if not advice.choices:
             return list(advice.commands)
         taken = 0 if self.choices else self.choice
         self.choices = self.choices or len(advice.choices)
         if taken >= len(advice.choices):
-            raise self._dead(f"there is no choice number {taken + 1} this time")
+            raise self._dead_end(f"there is no choice number {taken + 1} this time")
         return [advice.choices[taken]]
 
     @property
@@ -153,6 +186,9 @@ class Walk:
         return shlex.join(self.patient.where)
 
     def _shell(self, command: str) -> str:
+        """Run an advised command, or its `by_hand` substitute, add it to the transcript and return its
+        output.
+        """
         self._asked_for_force = False
         for pattern, act in self.patient.by_hand.items():
             if re.search(pattern, command):
@@ -161,71 +197,93 @@ class Walk:
                 return ""
         done = self.patient.hasteward.shell(command)
         self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
-        if done.returncode not in _RAN:
-            raise self._dead(f"it does not run as printed: {command}")
+        if done.returncode not in _EXPECTED_STATUSES:
+            raise self._dead_end(f"it does not run as printed: {command}")
         self._asked_for_force = done.returncode == _REFUSED and "only you can decide" in done.stdout
         return done.stdout
 
     def _report(self) -> dict[str, Any]:
+        """Run triage and return its JSON report, without adding to the transcript."""
         done = self.patient.hasteward("triage", *self.patient.where, "--output", "json")
         report: dict[str, Any] | None = json.loads(done.stdout)["data"]
         if report is None:
-            raise self._dead(f"triage fails: {done.stderr}")
+            raise self._dead_end(f"triage fails: {done.stderr}")
         return report
 
-    def _recovers(self, report: Mapping[str, Any]) -> bool:
-        """Whether the last command is still taking effect: every unhealthy member only needs time."""
+    def _is_recovering(self, report: Mapping[str, Any]) -> bool:
+        """Return whether the last command is still taking effect: every unhealthy member only needs time."""
         if self._asked_for_force:
             return False
-        unwell = [one for one in report["members"] if one["health"] != "healthy"]
-        waits = bool(unwell) and all(one["remediation"] == "wait" for one in unwell)
-        return bool(self.commands) and waits and not re.match("hasteward triage .*--deep", self.commands[-1])
+        unhealthy = [member for member in report["members"] if member["health"] != "healthy"]
+        only_needs_time = bool(unhealthy) and all(member["remediation"] == "wait" for member in unhealthy)
+        if not self.commands or not only_needs_time:
+            return False
+        return not re.match("hasteward triage .*--deep", self.commands[-1])
 
-    def _at_rest(self, moving: Callable[[Mapping[str, Any]], bool]) -> dict[str, Any]:
+    def _triage_while(self, should_wait: Callable[[Mapping[str, Any]], bool]) -> dict[str, Any]:
+        """Repeat triage while `should_wait(report)`, up to the settling time; return the last report."""
         deadline = self.patient.clock.monotonic() + self.patient.patience
-        while moving(report := self._report()) and self.patient.clock.monotonic() < deadline:
+        report = self._report()
+        while should_wait(report) and self.patient.clock.monotonic() < deadline:
             self.patient.clock.sleep(_PAUSE_SECONDS)
+            report = self._report()
         return report
 
-    def _count_rows(self, commands: list[str]) -> None:
-        """Check that every member has all rows, except those of a discarded and captured branch."""
+    def _check_no_rows_lost(self, commands: list[str]) -> None:
+        """Raise DeadEnd unless the members agree and have every acknowledged row.
+
+        A row may be missing only if one of the `commands` had `--force` or `--yes`, and the row is in the
+        capture of a diverged member.
+        """
         patient = self.patient
         deadline = self.patient.clock.monotonic() + patient.patience
         held = patient.held()
-        while len({frozenset(one or ()) for one in held.values()}) > 1:
+        while len({frozenset(marks or ()) for marks in held.values()}) > 1:
             if self.patient.clock.monotonic() > deadline:
-                raise self._dead(f"it is called healthy, but the members differ: {held}")
+                raise self._dead_end(f"it is called healthy, but the members differ: {held}")
             self.patient.clock.sleep(_PAUSE_SECONDS)
             held = patient.held()
-        missing = set(patient.acknowledged) - set(next(iter(held.values())) or ())
+        common_marks = next(iter(held.values())) or ()
+        missing = set(patient.acknowledged) - set(common_marks)
         if missing and not any(re.search(r" --(force|yes)\b", command) for command in commands):
-            raise self._dead(f"rows are lost although nobody gave them up: {sorted(missing)}")
-        names = [Path(one["path"]).name for one in patient.hasteward.backups() if one["type"] == "diverged"]
-        for ordinal in sorted({int(name.partition("-")[0]) for name in names}):
+            raise self._dead_end(f"rows are lost although nobody gave them up: {sorted(missing)}")
+        capture_names = [
+            Path(backup["path"]).name
+            for backup in patient.hasteward.backups()
+            if backup["type"] == "diverged"
+        ]
+        for ordinal in sorted({int(name.partition("-")[0]) for name in capture_names}):
             if missing:
                 missing -= patient.captured(ordinal)
         if missing:
-            raise self._dead(f"rows are lost and in no capture: {sorted(missing)}")
+            raise self._dead_end(f"rows are lost and in no capture: {sorted(missing)}")
 
-    def _dead(self, why: str) -> DeadEnd:
+    def _dead_end(self, why: str) -> DeadEnd:
         return DeadEnd("\n\n".join([*self.transcript, why]))
 
 
-def _well(report: Mapping[str, Any]) -> bool:
-    return report["healthy"] and all(one["id"] != "repair-unfinished" for one in report["diagnoses"])
+def _is_healthy(report: Mapping[str, Any]) -> bool:
+    """Return whether triage reports a healthy cluster with no unfinished repair."""
+    return report["healthy"] and all(
+        diagnosis["id"] != "repair-unfinished" for diagnosis in report["diagnoses"]
+    )
 
 
-def _state(report: Mapping[str, Any]) -> str:
-    """A triage's result without figures and times."""
-    members = [(one["member"], one["role"], one["health"], one["remediation"]) for one in report["members"]]
-    findings = sorted((one["id"], one["member"]) for one in report["diagnoses"])
+def _state_key(report: Mapping[str, Any]) -> str:
+    """Summarize a triage report without figures and times, so that equal states compare equal."""
+    members = [
+        (member["member"], member["role"], member["health"], member["remediation"])
+        for member in report["members"]
+    ]
+    findings = sorted((diagnosis["id"], diagnosis["member"]) for diagnosis in report["diagnoses"])
     return json.dumps([report["authority"], members, findings])
 
 
 def every_choice(broken: Callable[[], AbstractContextManager[Patient]]) -> list[Walk]:
     """Walk from the state that `broken` creates, once for each choice. Raises DeadEnd."""
     walks: list[Walk] = []
-    while len(walks) < (walks[0].choices if walks else 1):
+    # The first walk finds out how many choices there are.
+    while not walks or len(walks) < walks[0].choices:
         with broken() as patient:
             walks.append(Walk(patient, choice=len(walks)))
             walks[-1].run()
