@@ -120,6 +120,14 @@ def test_a_slot_is_found_by_its_exact_name() -> None:
     assert "cnpg-slot-lost" in diagnosed(stopped(0x80), FACTS, slot("_cnpg_pg_10", 0x10, "lost"))
 
 
+def test_a_slot_is_found_by_the_prefix_that_the_cluster_declares() -> None:
+    facts = replace(FACTS, slot_prefix="ha_")
+
+    assert "cnpg-slot-lost" in diagnosed(stopped(0x80), facts, slot("ha_pg_10", 0x10, "lost"))
+    assert "cnpg-slot-inactive" in diagnosed(stopped(0x80), facts, slot("ha_pg_10", 0x10))
+    assert "cnpg-slot-lost" not in diagnosed(stopped(0x80), facts, slot("_cnpg_pg_10", 0x10, "lost"))
+
+
 def test_a_slot_that_was_once_invalidated_does_not_cost_a_replica_its_data() -> None:
     """PostgreSQL 17 keeps reporting the slot as lost while its replica streams, even across restarts."""
     lost = slot("_cnpg_pg_10", None, "lost")

@@ -167,7 +167,7 @@ def _member_findings(
     yield from log_findings(cluster, member, repair_command)
     if assessed.health is Health.HEALTHY:
         return
-    yield from slot_findings(cluster, member, primary_server, repair_command)
+    yield from slot_findings(cluster, facts, member, primary_server, repair_command)
     yield from conninfo_shadowed(cluster, member)
     yield from never_received(cluster, member, primary_server, repair_command)
     if assessed.health is Health.DOWN:

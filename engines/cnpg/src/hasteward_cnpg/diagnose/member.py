@@ -9,6 +9,7 @@ from hasteward_cnpg.analyse.remedy import never_streamed, restart_useless
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.names import slot_name
+from hasteward_cnpg.resources import SLOT_PREFIX
 
 #: readiness probes run every ten seconds, and a pod becomes unready after three failures
 _UNREADY_SECONDS = 60.0
@@ -179,12 +180,18 @@ def replay_paused(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagn
 
 
 def slot_findings(
-    cluster: ClusterRef, member: MemberEvidence, primary: ServerFacts | None, heal: str
+    cluster: ClusterRef,
+    facts: ClusterFacts | None,
+    member: MemberEvidence,
+    primary: ServerFacts | None,
+    heal: str,
 ) -> Iterator[Diagnosis]:
     """Yield a finding if the member's replication slot on the primary has lost its WAL or is inactive."""
     if primary is None:
         return
-    slot = next((slot for slot in primary.slots if slot.name == slot_name(member.name)), None)
+    prefix = SLOT_PREFIX if facts is None else facts.slot_prefix
+    slots_by_name = {slot.name: slot for slot in primary.slots}
+    slot = slots_by_name.get(slot_name(member.name, prefix))
     if slot is None:
         return
     remedy = heal or commands.triage(cluster, "--deep")
