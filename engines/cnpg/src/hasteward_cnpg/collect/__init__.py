@@ -51,7 +51,7 @@ from hasteward_cnpg.resources import CLUSTERS, pod_of
 from hasteward_sql.postgresql.collect.client import run_each
 
 #: pauses before another look at a member in transition; a standby retries its primary every five seconds
-_PAUSES = (1.0, 2.0, 4.0)
+_PAUSE_SECONDS = (1.0, 2.0, 4.0)
 #: number of attempts if the primary changes while the evidence is read
 _ATTEMPTS = 3
 
@@ -76,7 +76,8 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
         with file_reader(short(context), cluster, snapshot.body, snapshot.pods) as reader:
             evidence = deepen(reader, snapshot.evidence)
         _body, current_facts = _try_read_cluster(context, cluster)
-        if _primaries(current_facts) in {None, _primaries(evidence.cluster)}:
+        primaries_now = _primaries(current_facts)
+        if primaries_now is None or primaries_now == _primaries(evidence.cluster):
             break
     return with_fixed_volumes(short(context), cluster, evidence)
 
@@ -95,54 +96,74 @@ def _read_until_settled(context: EngineContext, cluster: ClusterRef) -> _Snapsho
     """
     snapshot = _read_snapshot(context, cluster)
     has_known_trouble: dict[str, bool] = {}
-    for pause in _PAUSES:
+    for pause in _PAUSE_SECONDS:
         unsettled = in_transition(snapshot.evidence)
         for member in unsettled:
             if member.name not in has_known_trouble:
-                is_running = isinstance(member.server, Known)
-                lines = log_lines(short(context), cluster, member.name) if is_running else ()
-                has_known_trouble[member.name] = bool(troubles(lines))
+                has_known_trouble[member.name] = _logs_known_trouble(context, cluster, member)
         if all(has_known_trouble[member.name] for member in unsettled):
             break
         context.clock.sleep(pause)
         latest = _read_snapshot(context, cluster)
-        members = tuple(
-            replace(member, advancing=advanced(snapshot.evidence.member(member.name), member))
-            for member in latest.evidence.members
-        )
-        snapshot = replace(latest, evidence=replace(latest.evidence, members=members))
+        snapshot = replace(latest, evidence=_with_progress(latest.evidence, since=snapshot.evidence))
     return snapshot
 
 
-def _read_snapshot(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
-    """Read the Cluster, its pods, its PVCs and its running servers once.
+def _logs_known_trouble(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> bool:
+    """Return whether the member's server answers and its log shows a known problem."""
+    if not isinstance(member.server, Known):
+        return False
+    lines = log_lines(short(context), cluster, member.name)
+    return bool(troubles(lines))
 
-    A member is any instance that the Cluster's status lists, or that has a pod or a PVC.
-    """
+
+def _with_progress(evidence: Evidence, *, since: Evidence) -> Evidence:
+    """Mark the members that have advanced in the WAL since the earlier evidence was read."""
+    members = []
+    for member in evidence.members:
+        earlier = since.member(member.name)
+        members.append(replace(member, advancing=advanced(earlier, member)))
+    return replace(evidence, members=tuple(members))
+
+
+def _read_snapshot(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
+    """Read the Cluster, its pods, its PVCs and its running servers once."""
     body, facts = _try_read_cluster(context, cluster)
     pods = attempt("the list of pods", lambda: member_pods(context, cluster))
     volumes = attempt("the list of volume claims", lambda: parse_volumes(data_claims(context, cluster)))
     declared_names = facts.value.instance_names if isinstance(facts, Known) else ()
-    member_names = dict.fromkeys(declared_names)
-    if isinstance(pods, Known):
-        member_names |= dict.fromkeys(sorted(pods.value))
-    detached: tuple[str, ...] = ()
-    if isinstance(volumes, Known):
-        detached = volumes.value.detached
-        member_names |= dict.fromkeys(sorted(volumes.value.owners))
+    member_names = _member_names(declared_names, pods, volumes)
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
     pod_facts = {name: _pod_facts(name, pods, context.clock.now()) for name in member_names}
     servers = _query_servers(context, cluster, pod_facts, primary)
     members = []
     for name in member_names:
         member = MemberEvidence(
-            name, name in declared_names, pod_facts[name], servers[name], _pvc_state(name, volumes)
+            name,
+            named=name in declared_names,
+            pod=pod_facts[name],
+            server=servers[name],
+            claim=_pvc_state(name, volumes),
         )
         if isinstance(pods, Known) and isinstance(volumes, Known) and name in volumes.value.seeding:
             member = with_seeding(context, cluster, member, pods.value)
         members.append(member)
-    evidence = Evidence(facts, _inventory(pods, volumes), tuple(members), detached)
+
+    detached = volumes.value.detached if isinstance(volumes, Known) else ()
+    evidence = Evidence(facts, _pod_count(pods, volumes), tuple(members), detached)
     return _Snapshot(evidence, body, pods.value if isinstance(pods, Known) else {})
+
+
+def _member_names(
+    declared_names: tuple[str, ...], pods: Reading[dict[str, Json]], volumes: Reading[Volumes]
+) -> list[str]:
+    """Return the instances that the Cluster's status lists, then any others that have a pod or a PVC."""
+    names = list(declared_names)
+    if isinstance(pods, Known):
+        names += sorted(pods.value)
+    if isinstance(volumes, Known):
+        names += sorted(volumes.value.owners)
+    return list(dict.fromkeys(names))
 
 
 def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Place) -> Evidence:
@@ -159,9 +180,11 @@ def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Plac
     )
     server = attempt(f"psql on {primary}", lambda: read_server(short(context), pod_of(cluster, primary)))
     primary_member = MemberEvidence(primary, named=True, pod=Unread("not read"), server=server)
-    evidence = Evidence(facts, Known(2, "the plan"), (primary_member, stopped_member))
+    members = (primary_member, stopped_member)
+    evidence = Evidence(facts, Known(len(members), "the plan"), members)
     with file_reader(context, cluster, body, {}) as reader:
-        reader.places |= {member: place, primary: Place(pod_of(cluster, primary), "")}
+        reader.places[member] = place
+        reader.places[primary] = Place(pod_of(cluster, primary), directory="")
         return compare_with(reader, evidence, reference_of(evidence))
 
 
@@ -232,7 +255,7 @@ def _existing_clusters_hint(context: EngineContext, cluster: ClusterRef) -> str:
     return "kubectl get clusters.postgresql.cnpg.io --all-namespaces"
 
 
-def _inventory(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Reading[int]:
+def _pod_count(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Reading[int]:
     """Return the number of pods if both pods and PVCs were listed, otherwise the failed reading."""
     if isinstance(pods, Unread):
         return pods

@@ -1,4 +1,4 @@
-"""Free disk space of a member's container."""
+"""Measures the free space on the members' volumes, and finds the volumes that cannot be enlarged."""
 
 from __future__ import annotations
 
@@ -68,8 +68,8 @@ def with_fixed_volumes(context: EngineContext, cluster: ClusterRef, evidence: Ev
     fixed_pvcs = fixed_claims(context, cluster)
     members = []
     for member in evidence.members:
-        fields = set(member.full) | {volume.field for volume in member.volumes}
-        fixed_fields = frozenset(field for field in fields if claim_of(member.name, field) in fixed_pvcs)
+        spec_fields = set(member.full) | {volume.field for volume in member.volumes}
+        fixed_fields = frozenset(field for field in spec_fields if claim_of(member.name, field) in fixed_pvcs)
         members.append(replace(member, fixed=fixed_fields))
     return replace(evidence, members=tuple(members))
 
@@ -86,14 +86,15 @@ def fixed_claims(context: EngineContext, cluster: ClusterRef) -> set[str]:
     A StorageClass that may not be read is skipped: a namespaced Role cannot grant that privilege.
     """
     api = context.kubernetes
-    by_class: dict[str, set[str]] = {}
-    fixed: set[str] = set()
+    pvcs_by_class: dict[str, set[str]] = {}
+    fixed_pvcs: set[str] = set()
     with contextlib.suppress(HastewardError):
-        for claim in data_claims(context, cluster):
-            if name := mapping(claim.get("spec")).get("storageClassName"):
-                by_class.setdefault(name, set()).add(name_of(claim))
-        for name, claims in by_class.items():
-            readable = api.may("get", STORAGE_CLASSES, "", name=name)
-            if readable and not api.get(STORAGE_CLASSES, "", name).get("allowVolumeExpansion"):
-                fixed |= claims
-    return fixed
+        for pvc in data_claims(context, cluster):
+            storage_class = mapping(pvc.get("spec")).get("storageClassName")
+            if storage_class:
+                pvcs_by_class.setdefault(storage_class, set()).add(name_of(pvc))
+        for storage_class, pvc_names in pvcs_by_class.items():
+            may_read = api.may("get", STORAGE_CLASSES, "", name=storage_class)
+            if may_read and not api.get(STORAGE_CLASSES, "", storage_class).get("allowVolumeExpansion"):
+                fixed_pvcs |= pvc_names
+    return fixed_pvcs

@@ -32,6 +32,7 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
 
 
 def _check_client_programs(context: EngineContext, cluster: ClusterRef, running: list[str]) -> Check:
+    """Check that the container of the first `running` member has psql and pg_dump."""
     if not running:
         return Check("programs", "no server answers, so no container was checked", Verdict.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), "psql", "pg_dump")

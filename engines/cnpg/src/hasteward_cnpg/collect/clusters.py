@@ -37,6 +37,7 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
     scratch_names: defaultdict[ClusterRef, list[str]] = defaultdict(list)
 
     def convert(body: Json) -> FoundCluster | None:
+        """Return the Cluster's list entry, or None for a scratch cluster, which is noted if left over."""
         scratch = as_kept(body)
         if scratch is None:
             return _to_found_cluster(body)
@@ -67,8 +68,8 @@ def _to_found_cluster(body: Json) -> FoundCluster:
 
 def member_pods(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
     """Return the members' pods by name."""
-    listed = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
-    return {name_of(pod): pod for pod in listed}
+    pods = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
+    return {name_of(pod): pod for pod in pods}
 
 
 def data_claims(context: EngineContext, cluster: ClusterRef) -> list[Json]:

@@ -21,4 +21,5 @@ def read_connections(context: EngineContext, pod: PodRef, member: MemberEvidence
         answer = capture(context, pod, ["env", "LC_ALL=C", "sh", "-c", TITLES])
     except HastewardError:
         return unknown
-    return parse_process_titles(answer.stdout.decode("utf-8", "replace").splitlines()) or unknown
+    titles = answer.stdout.decode("utf-8", "replace").splitlines()
+    return parse_process_titles(titles) or unknown

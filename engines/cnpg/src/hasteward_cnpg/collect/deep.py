@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward import (
     PODS,
@@ -53,13 +53,28 @@ from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
 from hasteward_cnpg.resources import BOOTSTRAP_CONTAINER, CONTAINER, DATA_DIRECTORY, pod_of
 
 _TRIES = 3
-_DEFAULT_SEGMENT = 16 * 1024 * 1024
+_DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 #: the container of a server that cannot start ends within this time
 _CRASH_SECONDS = 10.0
 _POLL_SECONDS = 0.5
 
-#: name, restart count and whether it runs, for each container of a pod
-_Containers = list[tuple[object, object, bool]]
+
+class _ContainerStatus(NamedTuple):
+    """The part of a container's status that reveals whether it has run between two readings."""
+
+    name: str | None
+    restart_count: int | None
+    is_running: bool
+
+
+_Containers = list[_ContainerStatus]
+
+
+class _PvcIdentity(NamedTuple):
+    """The UID of a member's PVC (None without a PVC), and whether the operator is filling the PVC."""
+
+    uid: str | None
+    is_seeding: bool
 
 
 @dataclass(slots=True)
@@ -71,8 +86,9 @@ class Reader:
     body: Mapping[str, Any]
     pods: Mapping[str, Json]
     stack: ExitStack
+    #: where each member's data directory can be read, by member name
     places: dict[str, Place] = field(default_factory=dict)
-    #: of members whose container runs
+    #: the measured volumes of the members whose container runs, by member name
     volumes: dict[str, tuple[VolumeFacts, ...]] = field(default_factory=dict)
 
     def files(self, member: MemberEvidence) -> Reading[FileFacts]:
@@ -98,8 +114,10 @@ class Reader:
             files = read_files(self.context, place)
             if isinstance(files, Known):
                 self.places[member.name] = place
-            # the container of a crashing server may have ended before the exec
-            if not failed(files) or not is_deep or self._writer_may_run(self._container_states(member.name)):
+            if not failed(files) or not is_deep:
+                return files
+            # The container of a crashing server may have ended before the exec. Only then is a helper used.
+            if self._writer_may_run(self._container_states(member.name)):
                 return files
         if not is_deep:
             return Unread(f"the server of {member.name} is down; {BY_HELPER}")
@@ -107,23 +125,21 @@ class Reader:
 
     @staticmethod
     def _writer_may_run(containers: Known[_Containers] | Unread) -> bool:
-        """Whether a container runs that writes to the volumes; True if unknown."""
+        """Return whether a container runs that writes to the volumes; True if that is unknown."""
         if isinstance(containers, Unread):
             return True
-        return any(
-            running for name, _, running in containers.value if name in {CONTAINER, BOOTSTRAP_CONTAINER}
-        )
+        writers = {CONTAINER, BOOTSTRAP_CONTAINER}
+        return any(container.is_running for container in containers.value if container.name in writers)
 
     def _read_in_helper_pod(self, member: MemberEvidence) -> Reading[FileFacts]:
         """Read the member's files through a helper pod that mounts its volumes.
 
         The result is Unread if something may write to the volume, or if the PVC changed during the read.
         """
-        before = self._pvc_identity(member.name)
-        if isinstance(before, Unread):
-            return before
-        _uid, is_seeding = before.value
-        in_use = self._why_in_use(member.name, seeding=is_seeding)
+        pvc_before = self._pvc_identity(member.name)
+        if isinstance(pvc_before, Unread):
+            return pvc_before
+        in_use = self._why_in_use(member.name, seeding=pvc_before.value.is_seeding)
         if in_use is not None:
             return in_use
         try:
@@ -133,10 +149,10 @@ class Reader:
             return Unread(f"the files of {member.name}: {error}")
         place = Place(pod, DATA_DIRECTORY)
         files = self._read_between_starts(member.name, place)
-        after = self._pvc_identity(member.name)
-        if isinstance(after, Unread):
-            return after
-        if after != before:
+        pvc_after = self._pvc_identity(member.name)
+        if isinstance(pvc_after, Unread):
+            return pvc_after
+        if pvc_after != pvc_before:
             return Unread(f"the volume of {member.name} was replaced while its files were read")
         if isinstance(files, Known):
             self.places[member.name] = place
@@ -146,10 +162,10 @@ class Reader:
         """Return the reason why something may write to the member's volume, or None if nothing does."""
         if seeding:
             return Unread(f"{name} is being seeded")
-        ended = self._wait_until_ended(name)
-        if isinstance(ended, Unread):
-            return ended
-        if self._writer_may_run(ended):
+        containers = self._wait_until_ended(name)
+        if isinstance(containers, Unread):
+            return containers
+        if self._writer_may_run(containers):
             return Unread(f"the container of {name} was started before its files could be read")
         return None
 
@@ -158,36 +174,36 @@ class Reader:
 
         If the container started during the read, try again: the next back-off is longer.
         """
-        why = started = Unread(f"the container of {name} was started while its files were read")
+        started_meanwhile = Unread(f"the container of {name} was started while its files were read")
+        last_failure = started_meanwhile
         for _ in range(_TRIES):
-            before = self._wait_until_ended(name)
-            if isinstance(before, Unread):
-                return before
-            if self._writer_may_run(before):
-                return started
+            containers_before = self._wait_until_ended(name)
+            if isinstance(containers_before, Unread):
+                return containers_before
+            if self._writer_may_run(containers_before):
+                return started_meanwhile
             files = read_files(self.context, place)
-            after = self._container_states(name)
-            if after == before:
+            containers_after = self._container_states(name)
+            if containers_after == containers_before:
                 return files
-            why = after if isinstance(after, Unread) else started
-        return why
+            last_failure = containers_after if isinstance(containers_after, Unread) else started_meanwhile
+        return last_failure
 
     def _wait_until_ended(self, name: str) -> Known[_Containers] | Unread:
         """Wait a while until the server's container is known to have ended, and return the last reading."""
         deadline = self.context.clock.monotonic() + _CRASH_SECONDS
-        while (
-            self._writer_may_run(containers := self._container_states(name))
-            and self.context.clock.monotonic() <= deadline
-        ):
+        containers = self._container_states(name)
+        while self._writer_may_run(containers) and self.context.clock.monotonic() <= deadline:
             self.context.clock.sleep(_POLL_SECONDS)
+            containers = self._container_states(name)
         return containers
 
     def reread_server(self, member: MemberEvidence) -> Reading[ServerFacts]:
         """Query the member's server again, with retries; return the first answer or the last failure."""
         server: Reading[ServerFacts] = member.server
+        pod = pod_of(self.cluster, member.name)
         for _ in range(_TRIES):
-            pod = pod_of(self.cluster, member.name)
-            server = attempt(f"psql on {member.name}", lambda: read_server(self.context, pod))  # noqa: B023  called here
+            server = attempt(f"psql on {member.name}", lambda: read_server(self.context, pod))
             if isinstance(server, Known):
                 break
         return server
@@ -201,44 +217,50 @@ class Reader:
             except ApiNotFound:  # without a pod, no server runs
                 return []
             status = mapping(body.get("status"))
-            statuses = [
-                *(status.get("initContainerStatuses") or ()),
-                *(status.get("containerStatuses") or ()),
-            ]
+            statuses = list(status.get("initContainerStatuses") or ())
+            statuses.extend(status.get("containerStatuses") or ())
             return [
-                (
-                    container.get("name"),
-                    container.get("restartCount"),
-                    "running" in mapping(container.get("state")),
+                _ContainerStatus(
+                    name=container.get("name"),
+                    restart_count=container.get("restartCount"),
+                    is_running="running" in mapping(container.get("state")),
                 )
                 for container in statuses
             ]
 
         return attempt(f"whether the container of {name} runs", read)
 
-    def _pvc_identity(self, name: str) -> Known[tuple[str | None, bool]] | Unread:
+    def _pvc_identity(self, name: str) -> Known[_PvcIdentity] | Unread:
         """Read the UID of the member's PVC, and whether the PVC is being seeded.
 
         The UID reveals a replacement, because a new PVC reuses the name of the old PVC.
         """
 
-        def read() -> tuple[str | None, bool]:
+        def read() -> _PvcIdentity:
             volumes = parse_volumes(data_claims(self.context, self.cluster))
-            return volumes.identities.get(name), name in volumes.seeding
+            return _PvcIdentity(uid=volumes.identities.get(name), is_seeding=name in volumes.seeding)
 
         return attempt(f"the volume claim of {name}", read)
 
     def _helper_spec(self, member: str) -> Helper:
+        """Return the specification of a helper pod that mounts the member's volumes."""
         facts = helper_facts(self.body, self.pods.get(member), self.pods)
         return facts.on_volumes(self.cluster, member, f"hasteward-{member}-{self.context.run.id}")
 
-    def free(self, member: MemberEvidence) -> dict[str, int]:
-        """Free bytes by volume, from the running container or from when the files were read."""
-        free_bytes = {volume.field: volume.free for volume in member.volumes}
-        if free_bytes or not isinstance(member.files, Known) or member.files.value.free is None:
-            return free_bytes
-        data, wal = member.files.value.free
-        return {"storage": data} if data == wal else {"storage": data, "walStorage": wal}
+    def free_bytes(self, member: MemberEvidence) -> dict[str, int]:
+        """Return the free bytes of the member's volumes, by their field in the Cluster's spec.
+
+        Without a measurement in the running container, the numbers come from the read of the member's files.
+        There, equal numbers for data and WAL are taken to mean one shared volume.
+        """
+        if member.volumes:
+            return {volume.field: volume.free for volume in member.volumes}
+        if not isinstance(member.files, Known) or member.files.value.free is None:
+            return {}
+        data_free, wal_free = member.files.value.free
+        if data_free == wal_free:
+            return {"storage": data_free}
+        return {"storage": data_free, "walStorage": wal_free}
 
 
 def deepen(reader: Reader, evidence: Evidence) -> Evidence:
@@ -260,13 +282,13 @@ def _reread_writers(reader: Reader, evidence: Evidence) -> Evidence:
     if not any(isinstance(member.files, Known) for member in evidence.members):
         return evidence
     reference = reference_of(evidence)
-    members = tuple(
-        replace(member, server=reader.reread_server(member))
-        if isinstance(member.server, Known) and (member is reference or not member.server.value.in_recovery)
-        else member
-        for member in evidence.members
-    )
-    return replace(evidence, members=members)
+    members = []
+    for member in evidence.members:
+        if isinstance(member.server, Known) and (member is reference or not member.server.value.in_recovery):
+            members.append(replace(member, server=reader.reread_server(member)))
+        else:
+            members.append(member)
+    return replace(evidence, members=tuple(members))
 
 
 def compare_with(reader: Reader, evidence: Evidence, other: MemberEvidence | None) -> Evidence:
@@ -287,9 +309,9 @@ def _with_details(reader: Reader, member: MemberEvidence) -> MemberEvidence:
     if isinstance(member.server, Known):
         server = member.server.value
         reader.places[member.name] = Place(pod_of(reader.cluster, member.name), "")
-        following = server.receiver is not None and server.receiver.status == "streaming"
+        is_streaming = server.receiver is not None and server.receiver.status == "streaming"
         if server.in_recovery:
-            return member if following else _with_log(reader, member)
+            return member if is_streaming else _with_log(reader, member)
         # a quota or a failing disk shows nowhere else
         lines = log_lines(reader.context, reader.cluster, member.name, previous=False)
         return replace(member, failed_write=failed_write(lines, reader.context.clock.now()))
@@ -321,16 +343,16 @@ def _with_free_space(reader: Reader, member: MemberEvidence) -> MemberEvidence:
 
     Measured free space overrides a "disk full" in the server's log, which only counts without a measurement.
     """
-    free = reader.free(member)
-    if not free:
+    free_by_volume = reader.free_bytes(member)
+    if not free_by_volume:
         return member
-    full = tuple(field for field, left in free.items() if left < _segment_bytes(member))
-    others = member.troubles - {Trouble.DISK_FULL}
-    if not full:
-        return replace(member, troubles=others)
+    full_volumes = tuple(field for field, free in free_by_volume.items() if free < _segment_bytes(member))
+    other_troubles = member.troubles - {Trouble.DISK_FULL}
+    if not full_volumes:
+        return replace(member, troubles=other_troubles)
     place = reader.places.get(member.name)
     wal = member.wal if place is None else read_wal(reader.context, place)
-    return replace(member, full=full, wal=wal, troubles=others | {Trouble.DISK_FULL})
+    return replace(member, full=full_volumes, wal=wal, troubles=other_troubles | {Trouble.DISK_FULL})
 
 
 def _with_comparison(reader: Reader, member: MemberEvidence, reference: MemberEvidence) -> MemberEvidence:
@@ -338,21 +360,19 @@ def _with_comparison(reader: Reader, member: MemberEvidence, reference: MemberEv
     if member.against(reference.name) is not None:
         return member
     relation = needs_comparison(member, reference)
-    if (
-        relation is None
-        or not isinstance(member.position, Known)
-        or not isinstance(reference.position, Known)
-    ):
+    if relation is None:
         return member
-    mine = _Wal(reader, member, member.position.value)
-    theirs = _Wal(reader, reference, reference.position.value)
-    comparison = _comparison(mine, theirs, relation)
+    if not isinstance(member.position, Known) or not isinstance(reference.position, Known):
+        return member
+    member_wal = _WalReader(reader, member, member.position.value)
+    reference_wal = _WalReader(reader, reference, reference.position.value)
+    comparison = _compare_wal(member_wal, reference_wal, relation)
     return replace(member, comparisons=(*member.comparisons, comparison))
 
 
 @dataclass(frozen=True, slots=True)
-class _Wal:
-    """One member's WAL, where it can be read."""
+class _WalReader:
+    """Reads one member's WAL around the point where it forks from another member's WAL."""
 
     reader: Reader
     member: MemberEvidence
@@ -365,25 +385,28 @@ class _Wal:
             return Unread(f"the WAL of {self.member.name} cannot be read")
         if extent == 0:
             return Absent(f"{self.member.name} has no WAL past {relation.fork}")
-        segment = _segment_bytes(self.member)
-        return read_tally(self.reader.context, place, self.position, relation.fork, segment)
+        segment_bytes = _segment_bytes(self.member)
+        return read_tally(self.reader.context, place, self.position, relation.fork, segment_bytes)
 
     def checksum(self, relation: Relation) -> Reading[str]:
         """Read a checksum of the member's last WAL bytes before the fork."""
         place = self.reader.places.get(self.member.name)
         if place is None:
             return Unread(f"the WAL of {self.member.name} cannot be read")
-        segment = _segment_bytes(self.member)
-        return read_checksum(self.reader.context, place, self.position, relation.fork, segment)
+        segment_bytes = _segment_bytes(self.member)
+        return read_checksum(self.reader.context, place, self.position, relation.fork, segment_bytes)
 
 
 def _segment_bytes(member: MemberEvidence) -> int:
+    """Return the member's WAL segment size, or PostgreSQL's default if neither files nor server tell it."""
     if isinstance(member.files, Known):
         return member.files.value.control.segment_bytes
-    return member.server.value.segment_bytes if isinstance(member.server, Known) else _DEFAULT_SEGMENT
+    if isinstance(member.server, Known):
+        return member.server.value.segment_bytes
+    return _DEFAULT_SEGMENT_BYTES
 
 
-def _comparison(mine: _Wal, theirs: _Wal, relation: Relation) -> Comparison:
+def _compare_wal(mine: _WalReader, theirs: _WalReader, relation: Relation) -> Comparison:
     """Count both members' commits past the fork, and check that their WAL just before it is equal."""
     return Comparison(
         to=theirs.member.name,
@@ -407,6 +430,9 @@ def _checksums_match(mine: Reading[str], theirs: Reading[str]) -> Reading[bool]:
 def file_reader(
     context: EngineContext, cluster: ClusterRef, body: Mapping[str, Any], pods: Mapping[str, Json]
 ) -> Iterator[Reader]:
-    """A reader whose helper pods are deleted when the block ends."""
+    """Yield a reader of the members' files, and delete its helper pods when the block ends.
+
+    `body` is the Cluster object, and `pods` are the members' pods by name.
+    """
     with ExitStack() as stack:
         yield Reader(context, cluster, body, pods, stack)

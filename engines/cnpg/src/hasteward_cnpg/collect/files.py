@@ -154,8 +154,9 @@ done
 exit 3
 """
 )
-_NO_FILE = 3
-_PAGE = 8192
+#: the exit status of `BYTES` if none of the segments exists
+_NO_SEGMENT_STATUS = 3
+_WAL_PAGE_BYTES = 8192
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,12 +199,12 @@ def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
 
 def _inspect_directory(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
     """Inspect the data directory and, if it is complete and no process uses it, find the end of its WAL."""
-    look = parse_look(output_of(context, place, LOOK, place.directory))
-    if look.running:
+    inspection = parse_look(output_of(context, place, LOOK, place.directory))
+    if inspection.running:
         return Unread(f"{source}: {IN_USE}")
-    if look.worker:
-        return Unread(f"{source}: {look.worker} is running on them")
-    match look.presence:
+    if inspection.worker:
+        return Unread(f"{source}: {inspection.worker} is running on them")
+    match inspection.presence:
         case Presence.EMPTY:
             return Absent(f"{source}: the volume is mounted and has no data")
         case Presence.UNKNOWN:
@@ -211,30 +212,48 @@ def _inspect_directory(context: EngineContext, place: Place, source: str) -> Rea
         case Presence.PARTIAL:
             return Illegible(f"{source}: the data directory is incomplete")
         case Presence.THERE:
-            return Known(_walk_wal(context, place, look), source)
+            return Known(_walk_wal(context, place, inspection), source)
 
 
-def _walk_wal(context: EngineContext, place: Place, look: Look) -> FileFacts:
+def _walk_wal(context: EngineContext, place: Place, inspection: Look) -> FileFacts:
     """Return the facts of a data directory, after running pg_waldump up to the last valid WAL record."""
-    control = control_of(look)
-    start = start_of(control, look)
-    first = segment_name(start.timeline, start.at, control.segment_bytes)
-    output = output_of(context, place, WALK, place.directory, str(start.timeline), str(start.at), first)
-    return FileFacts(control, parse_end(start, output, control.segment_bytes), look.free, look.standby)
+    control = control_of(inspection)
+    start = start_of(control, inspection)
+    first_segment = segment_name(start.timeline, start.at, control.segment_bytes)
+    output = output_of(
+        context, place, WALK, place.directory, str(start.timeline), str(start.at), first_segment
+    )
+    return FileFacts(
+        control, parse_end(start, output, control.segment_bytes), inspection.free, inspection.standby
+    )
 
 
 def _count_commits(
-    context: EngineContext, place: Place, position: Position, part: Stretch, segment_bytes: int
+    context: EngineContext, place: Place, position: Position, stretch: Stretch, segment_bytes: int
 ) -> str:
-    """The commits of one stretch. Raises NoPosition if a part of it is gone, RunFailed if a read fails.
+    """Count the commits in a stretch of WAL on one timeline; return two lines, the count and the last commit.
 
-    A promotion renames the last segment of the old timeline, and starts the new one with a copy of it. On a
-    standby, only that copy may be complete.
+    Several files may hold the last segment: a promotion renames the last segment of the old timeline, and
+    starts the new timeline with a copy of it. On a standby, only that copy may be complete.
+
+    Raises NoPosition if a part of the WAL is gone, and RunFailed if a read fails.
     """
-    end = Lsn(part.end.position - 1)
-    first, last = (segment_name(part.timeline, at, segment_bytes) for at in (part.start, end))
-    arguments = (place.directory, str(part.timeline), str(part.start), str(part.end), first, last)
-    return output_of(context, place, COUNT, *arguments, *segments_with(position, end, segment_bytes))
+    last_byte = Lsn(stretch.end.position - 1)
+    first_segment = segment_name(stretch.timeline, stretch.start, segment_bytes)
+    last_segment = segment_name(stretch.timeline, last_byte, segment_bytes)
+    last_segment_files = segments_with(position, last_byte, segment_bytes)
+    return output_of(
+        context,
+        place,
+        COUNT,
+        place.directory,
+        str(stretch.timeline),
+        str(stretch.start),
+        str(stretch.end),
+        first_segment,
+        last_segment,
+        *last_segment_files,
+    )
 
 
 def read_tally(
@@ -243,10 +262,11 @@ def read_tally(
     """Count the commits in a member's WAL past `fork`; Illegible if a part of that WAL is gone."""
     source = f"pg_waldump in {place.pod.name}"
     try:
-        texts = [
-            _count_commits(context, place, position, part, segment_bytes) for part in past(position, fork)
+        outputs = [
+            _count_commits(context, place, position, stretch, segment_bytes)
+            for stretch in past(position, fork)
         ]
-        return Known(parse_tally(texts), source)
+        return Known(parse_tally(outputs), source)
     except NoPosition as error:
         return Illegible(f"{source}: {error}")
     except (HastewardError, ValueError) as error:
@@ -256,21 +276,25 @@ def read_tally(
 def read_checksum(
     context: EngineContext, place: Place, position: Position, fork: Lsn, segment_bytes: int
 ) -> Reading[str]:
-    """A checksum of the last bytes before `fork`; Absent if that part of the WAL was removed."""
+    """Return a checksum of the last WAL page before `fork`, from the start of that page up to the fork.
+
+    Equal checksums show that two members share their WAL there. The result is Absent if that part of the WAL
+    was removed.
+    """
     source = f"the WAL of {place.pod.name}"
-    last = Lsn(fork.position - 1)
-    files = segments_with(position, last, segment_bytes)
-    if not files:
+    last_byte = Lsn(fork.position - 1)
+    segment_files = segments_with(position, last_byte, segment_bytes)
+    if not segment_files:
         return Illegible(f"{source}: it does not reach back to {fork}")
-    count = last.position % _PAGE + 1
-    offset = last.position % segment_bytes - count + 1
-    argv = ["sh", "-c", BYTES, "sh", place.directory, str(offset), str(count), *files]
+    byte_count = last_byte.position % _WAL_PAGE_BYTES + 1
+    offset = last_byte.position % segment_bytes - byte_count + 1
+    argv = ["sh", "-c", BYTES, "sh", place.directory, str(offset), str(byte_count), *segment_files]
     try:
         answer = capture(context, place.pod, argv)
     except HastewardError as error:
         return Unread(f"{source}: {error.message}")
-    if answer.exit_status == _NO_FILE:
-        return Absent(f"{files[-1]} is not there")
+    if answer.exit_status == _NO_SEGMENT_STATUS:
+        return Absent(f"{segment_files[-1]} is not there")
     if answer.exit_status != 0:
-        return Unread(f"{source}: reading {files[-1]} exited with {answer.exit_status}")
+        return Unread(f"{source}: reading {segment_files[-1]} exited with {answer.exit_status}")
     return Known(answer.stdout.decode("ascii", "replace").strip(), source)

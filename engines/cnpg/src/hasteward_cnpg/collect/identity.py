@@ -1,6 +1,4 @@
-"""The identity of a CloudNativePG cluster: its object's UID, and the system identifier that all members
-share.
-"""
+"""Reads a cluster's identity: its object's UID, and the system identifier that all members share."""
 
 from __future__ import annotations
 
@@ -23,14 +21,15 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
     uid = body["metadata"].get("uid")
     object_identifiers = {OBJECT: str(uid)} if uid else {}
     facts = parse_cluster(body)
-    reasons = []
-    for member in dict.fromkeys((facts.current_primary, *facts.instance_names)):
+    failures = []
+    primary_first = dict.fromkeys((facts.current_primary, *facts.instance_names))
+    for member in primary_first:
         if not member:
             continue
         try:
             server_identity = read_identity(short(context), login_of(pod_of(cluster, member)))
         except HastewardError as error:
-            reasons.append(f"{member}: {error.message}")
+            failures.append(f"{member}: {error.message}")
             continue
         return Identity(object_identifiers | dict(server_identity.identifiers), server_identity.data)
-    return Identity(object_identifiers, Unread("; ".join(reasons) or "no server runs"))
+    return Identity(object_identifiers, Unread("; ".join(failures) or "no server runs"))

@@ -11,5 +11,8 @@ ROLE_HOSTS = ("127.0.0.1",)
 
 
 def login_of(pod: PodRef) -> Login:
-    """The superuser through the local socket, which needs no password, so its Secret is never read."""
+    """Return the superuser's login through the local socket.
+
+    That login needs no password, so the superuser's Secret is never read.
+    """
     return Login(pod, SUPERUSER)

@@ -13,12 +13,12 @@ def log_lines(
 ) -> list[str]:
     """Return the last lines of the member's log; with `previous`, the previous container's come first."""
     pod = pod_of(cluster, member)
-    earlier = container_log(context, pod, previous=True) if previous else []
-    return earlier + container_log(context, pod, previous=False)
+    previous_lines = container_log(context, pod, previous=True) if previous else []
+    return previous_lines + container_log(context, pod, previous=False)
 
 
 def container_log(context: EngineContext, pod: PodRef, *, previous: bool) -> list[str]:
-    """The last lines of a container's current run, or of its previous run."""
+    """Return the last log lines of a container's current or `previous` run; no lines if the read fails."""
     try:
         return context.kubernetes.log(pod, previous=previous, lines=_LINES).splitlines()
     except HastewardError:

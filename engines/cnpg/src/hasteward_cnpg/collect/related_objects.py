@@ -24,23 +24,24 @@ def read_related_objects(context: EngineContext, cluster: ClusterRef) -> Known[R
 
     If any list cannot be read, the whole result is Unread, so that the list is not mistaken for empty.
     """
-    return attempt("the objects that refer to the cluster", lambda: _read(context, cluster))
+    return attempt("the objects that refer to the cluster", lambda: _list_related_objects(context, cluster))
 
 
-def _read(context: EngineContext, cluster: ClusterRef) -> RelatedObjects:
+def _list_related_objects(context: EngineContext, cluster: ClusterRef) -> RelatedObjects:
+    """List and parse the objects that refer to the cluster. A kind whose CRD is missing has no objects."""
     body: Mapping[str, Any] = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
 
-    def declared(resource: Resource) -> list[dict[str, Any]]:
+    def list_objects(resource: Resource) -> list[dict[str, Any]]:
         try:
             return context.kubernetes.list(resource, cluster.namespace)
         except ApiNotFound:
             return []
 
     return RelatedObjects(
-        poolers=parse_declared(declared(POOLERS), cluster.name),
-        databases=parse_declared(declared(DATABASES), cluster.name),
-        publications=parse_declared(declared(PUBLICATIONS), cluster.name),
-        subscriptions=parse_declared(declared(SUBSCRIPTIONS), cluster.name),
+        poolers=parse_declared(list_objects(POOLERS), cluster.name),
+        databases=parse_declared(list_objects(DATABASES), cluster.name),
+        publications=parse_declared(list_objects(PUBLICATIONS), cluster.name),
+        subscriptions=parse_declared(list_objects(SUBSCRIPTIONS), cluster.name),
         source=replica_source(body),
         keepers=keepers(body),
     )

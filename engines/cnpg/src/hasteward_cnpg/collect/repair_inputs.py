@@ -47,7 +47,7 @@ def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Ev
             pod=uid_of(pods.get(member.name)),
             claim=uid_of(claims.get(member.name)),
             active=_is_pod_serving(pods.get(member.name)),
-            helper=_helper(body, pods.get(member.name), pods),
+            helper=_try_helper_facts(body, pods.get(member.name), pods),
             free_space=_free_space(context, cluster, member),
         )
         for member in evidence.members
@@ -66,7 +66,8 @@ def check_may_replace(context: EngineContext, cluster: ClusterRef) -> None:
 
 
 def _check_pvc_privilege(context: EngineContext, cluster: ClusterRef, verb: str, need: str) -> None:
-    with contextlib.suppress(ApiForbidden):  # we may have the right, but not the right to ask
+    """Raise PermissionDenied if Kubernetes denies `verb` on PVCs. `need` tells the user what it is for."""
+    with contextlib.suppress(ApiForbidden):  # the privilege may exist although asking is forbidden
         if not context.kubernetes.may(verb, PERSISTENT_VOLUME_CLAIMS, cluster.namespace):
             raise PermissionDenied(
                 f"{need}, but not allowed in namespace {cluster.namespace}: {verb} persistentvolumeclaims",
@@ -82,7 +83,9 @@ def _is_pod_serving(body: Json | None) -> bool:
     return pod.phase == "Running" and pod.serving
 
 
-def _helper(cluster: Mapping[str, Any], pod: Json | None, pods: Mapping[str, Json]) -> HelperFacts | None:
+def _try_helper_facts(
+    cluster: Mapping[str, Any], pod: Json | None, pods: Mapping[str, Json]
+) -> HelperFacts | None:
     """Return what is needed to build a member's helper pod, or None if the objects do not provide it."""
     try:
         return helper_facts(cluster, pod, pods)
@@ -95,12 +98,12 @@ def _free_space(context: EngineContext, cluster: ClusterRef, member: MemberEvide
     name = member.name
     if member.has_container:
 
-        def look() -> FreeSpace:
+        def measure() -> FreeSpace:
             data, wal = volumes(short(context), pod_of(cluster, name), DATA_DIRECTORY)
             return FreeSpace(data.free, wal.free)
 
-        return attempt(f"df in {name}", look)
+        return attempt(f"df in {name}", measure)
     if isinstance(member.files, Known) and member.files.value.free is not None:
-        free = member.files.value.free
-        return Known(FreeSpace(*free), member.files.source)
+        data_free, wal_free = member.files.value.free
+        return Known(FreeSpace(data_free, wal_free), member.files.source)
     return Unread(f"the free space on the volume of {name} was not read")

@@ -16,7 +16,7 @@ from hasteward_cnpg.resources import all_pods_selector
 def with_seeding(
     context: EngineContext, cluster: ClusterRef, member: MemberEvidence, pods: Mapping[str, Json]
 ) -> MemberEvidence:
-    """Add what fills the volume of a member whose claim is marked as initializing.
+    """Add the state of the Job or init container that clones a member whose PVC is marked as initializing.
 
     That mark outlasts the clone while the operator is paused. So a member whose server's container has
     started is not being seeded, and its data counts.
@@ -24,21 +24,22 @@ def with_seeding(
     own_pod = pods.get(member.name)
     if own_pod is not None and not is_bootstrapping(own_pod):
         return member
-    workers = _all_pods(context, cluster) if own_pod is None else [own_pod]
-    failure = failed_join(member.name, workers)
+    candidate_pods = _all_pods(context, cluster) if own_pod is None else [own_pod]
+    failure = failed_join(member.name, candidate_pods)
     if failure is not None:
         container = PodRef(cluster.namespace, failure.pod, failure.container)
         lines = container_log(short(context), container, previous=failure.retrying)
         failure = replace(failure, error=last_error(lines))
     return replace(
         member,
-        seeding=seeding_job(member.name, workers),
-        unplaced_job=unplaced_job(member.name, workers),
+        seeding=seeding_job(member.name, candidate_pods),
+        unplaced_job=unplaced_job(member.name, candidate_pods),
         failed_join=failure,
     )
 
 
 def _all_pods(context: EngineContext, cluster: ClusterRef) -> list[Json]:
+    """Return all pods of the cluster, including the pods of its Jobs; none if they cannot be listed."""
     labels = all_pods_selector(cluster.name)
     pods = attempt(
         "the pods of Jobs", lambda: context.kubernetes.list(PODS, cluster.namespace, labels=labels)

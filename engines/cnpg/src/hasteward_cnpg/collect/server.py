@@ -84,8 +84,9 @@ SELECT json_build_object(
 
 
 def server_query(context: EngineContext, pod: PodRef) -> Query[ServerFacts]:
-    """The query for one running member. Its result raises HastewardError or ValueError if the answer is
-    unusable.
+    """Build the query for the state of the server in `pod`, without running it.
+
+    Its `result` raises HastewardError or ValueError if the answer is unusable.
     """
     return json_query(context, login_of(pod), STATUS_SQL).map(parse_server)
 

@@ -23,7 +23,7 @@ from hasteward import (
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
 from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of, reference_of
 from hasteward_cnpg.analyse.grace import source_disconnected
-from hasteward_cnpg.analyse.members import readable_when_stopped
+from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
 from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, only_if_named
 from hasteward_cnpg.diagnose import availability, commands, outlook
@@ -45,6 +45,7 @@ from hasteward_cnpg.evidence import (
     DatabaseSize,
     Evidence,
     MemberEvidence,
+    ServerFacts,
     Trouble,
     failed,
 )
@@ -62,7 +63,7 @@ def report(
     lag_bytes: int = LAG_BYTES,
     patience: float = PATIENCE_SECONDS,
 ) -> TriageReport:
-    """The whole answer to triage; `patience` is for how many seconds a server may be starting.
+    """Analyse the evidence and build the triage report. A server may take `patience` seconds to start.
 
     `details` is a JSON object: ``phase``, ``currentPrimary``, ``targetPrimary``, ``primary`` (who accepts
     writes and is named), ``fenced`` (list), ``hibernated``, ``detachedVolumes`` (list), ``questions``
@@ -79,24 +80,24 @@ def report(
         newest=analysis.newest,
         primaries=_primaries(evidence),
         donors=tuple(
-            assessed.member for assessed in analysis.assessments if assessed.health is Health.HEALTHY
+            assessment.member for assessment in analysis.assessments if assessment.health is Health.HEALTHY
         ),
         evidence=evidence,
-        maintenance=_maintenance(evidence),
+        maintenance=_describe_maintenance(evidence),
         failover_off=isinstance(evidence.cluster, Known) and evidence.cluster.value.reconciliation_off,
         illegible=analysis.illegible,
         forced_relief=forced_relief(cluster, evidence, analysis),
     )
 
 
-def _maintenance(evidence: Evidence) -> str:
+def _describe_maintenance(evidence: Evidence) -> str:
     """Describe what was switched off on purpose: reconciliation, hibernation, fences; "" if nothing."""
     if not isinstance(evidence.cluster, Known):
         return ""
     facts = evidence.cluster.value
-    # the operator's fence of a diverged replica asks for a repair
+    # The operator's own fence of a diverged replica is not maintenance: that replica needs a repair.
     names = [member.name for member in evidence.members if member.name not in facts.diverged]
-    fenced = ", ".join(filter(facts.is_fenced, names))
+    fenced = ", ".join(name for name in names if facts.is_fenced(name))
     notes = []
     if facts.reconciliation_off:
         notes.append(f"reconciliation is paused ({RECONCILIATION}: disabled)")
@@ -108,32 +109,37 @@ def _maintenance(evidence: Evidence) -> str:
 
 
 def _primaries(evidence: Evidence) -> tuple[str, ...]:
-    """The current and the target primary; writable members too, if the current primary is not writable.
+    """Return the names of the members that count as primary: normally the current and the target primary.
 
-    A member that accepts writes beside the primary has diverged: it is fenced, read again and captured.
+    Other writable members only count if the current primary is not writable. A member that accepts writes
+    beside the primary has diverged: a repair fences it, reads it again and captures its data.
     """
     writers = [member.name for member in accepting_writes(evidence)]
     if not isinstance(evidence.cluster, Known):
         return tuple(sorted(writers))
     facts = evidence.cluster.value
-    named = {facts.current_primary, facts.target_primary} - {""}
-    return tuple(sorted(named if facts.current_primary in writers else {*named, *writers}))
+    primaries = {facts.current_primary, facts.target_primary} - {""}
+    if facts.current_primary not in writers:
+        primaries.update(writers)
+    return tuple(sorted(primaries))
 
 
 def diagnose(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, patience: float = PATIENCE_SECONDS
 ) -> tuple[Diagnosis, ...]:
-    """All findings, the most severe first."""
-    diagnoses = [*availability.findings(cluster, evidence, analysis), *findings(cluster, evidence, analysis)]
+    """Return all findings about the cluster and its members, the most severe first."""
+    diagnoses = list(availability.findings(cluster, evidence, analysis))
+    diagnoses += findings(cluster, evidence, analysis)
     diagnoses += outlook.findings(cluster, evidence, analysis)
     # the primary first: while it is down, the findings about its replicas are only consequences
     primary = reference_of(evidence)
     for member in sorted(evidence.members, key=lambda member: member is not primary):
         diverged = _diverged_finding(cluster, evidence, analysis, member)
-        diagnoses += (
-            [diverged] if diverged else _member_findings(cluster, evidence, analysis, member, patience)
-        )
-    diagnoses += _restore_leftovers(cluster, evidence, analysis)
+        if diverged:
+            diagnoses.append(diverged)
+        else:
+            diagnoses += _member_findings(cluster, evidence, analysis, member, patience)
+    diagnoses += _restore_leftover_findings(cluster, evidence, analysis)
     return tuple(sorted(diagnoses, key=lambda diagnosis: _SEVERITY_ORDER[diagnosis.severity]))
 
 
@@ -144,71 +150,82 @@ def _member_findings(
     member: MemberEvidence,
     patience: float,
 ) -> Iterator[Diagnosis]:
-    """Yield the findings about one member. A recovering member only gets a finding about its recovery."""
-    assessed = analysis.assessment(member.name)
+    """Yield the findings about one member: the specific causes first, then its general health.
+
+    A hibernated member gets no finding, and a recovering member only gets a finding about its recovery.
+    """
+    assessment = analysis.assessment(member.name)
     facts = cluster_of(evidence)
-    recovering = analysis.recovering.get(member.name, "")
-    if assessed is None or (facts is not None and facts.hibernated and assessed.health is Health.DOWN):
+    is_hibernated = facts is not None and facts.hibernated
+    if assessment is None or (is_hibernated and assessment.health is Health.DOWN):
         return
-    if recovering:
-        yield _recovery_finding(cluster, member, recovering)
+    recovery_reason = analysis.recovering.get(member.name, "")
+    if recovery_reason:
+        yield _recovery_finding(cluster, member, recovery_reason)
         return
-    repair_command = _repair_command(cluster, analysis, assessed)
+
+    is_down = assessment.health is Health.DOWN
+    repair_command = _repair_command(cluster, analysis, assessment)
     primary = evidence.member(analysis.primary)
-    primary_server = (
-        primary.server.value if primary is not None and isinstance(primary.server, Known) else None
-    )
     yield from replay_paused(cluster, member)
     yield from not_ready(cluster, member, primary=member is primary)
-    if facts is not None and source_disconnected(member, facts) and assessed.health is not Health.DOWN:
+    if facts is not None and source_disconnected(member, facts) and not is_down:
         if not member.advancing:
-            yield source_lost(cluster, facts, assessed)
+            yield source_lost(cluster, facts, assessment)
         return
     yield from log_findings(cluster, member, repair_command)
-    if assessed.health is Health.HEALTHY:
+    if assessment.health is Health.HEALTHY:
         return
+
+    primary_server = server_of(primary)
     yield from slot_findings(cluster, facts, member, primary_server, repair_command)
     yield from conninfo_shadowed(cluster, member)
     yield from never_received(cluster, member, primary_server, repair_command)
-    if assessed.health is Health.DOWN:
-        yield from restart_in_vain(cluster, member, assessed, patience)
-    # a fence does not stop every server
-    still_runs = Trouble.NO_LOGIN in member.troubles or member in readable_when_stopped(
-        evidence, patience=patience
-    )
-    if (
-        assessed.health is Health.DOWN
-        and facts is not None
-        and facts.is_fenced(member.name)
-        and not still_runs
-    ):
+    if is_down:
+        yield from restart_in_vain(cluster, member, assessment, patience)
+    if is_down and facts is not None and _is_stopped_by_fence(evidence, facts, member, patience):
         endangered = rewound_at_start(evidence, analysis.standing, member.name)
-        yield _fenced_finding(
-            cluster, facts, assessed, endangered, repair_command if only_if_named(assessed) else ""
-        )
+        needed_repair = repair_command if only_if_named(assessment) else ""
+        yield _fenced_finding(cluster, facts, assessment, endangered, needed_repair)
     else:
-        yield from _health_findings(cluster, evidence, assessed, repair_command, patience)
+        yield from _health_findings(cluster, evidence, assessment, repair_command, patience)
 
 
-def _repair_command(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> str:
+def _is_stopped_by_fence(
+    evidence: Evidence, facts: ClusterFacts, member: MemberEvidence, patience: float
+) -> bool:
+    """Return whether a fence explains why the member is down.
+
+    A fence does not stop every server: a server that refuses logins or hangs is still running.
+    """
+    refuses_logins = Trouble.NO_LOGIN in member.troubles
+    still_runs = refuses_logins or member in readable_when_stopped(evidence, patience=patience)
+    return facts.is_fenced(member.name) and not still_runs
+
+
+def _repair_command(cluster: ClusterRef, analysis: Analysis, assessment: Assessment) -> str:
     """Return the command that repairs a member, or "" if none helps, as for a replica without a primary."""
-    if assessed.member in analysis.illegible:
+    if assessment.member in analysis.illegible:
         return commands.repair(cluster)
-    if not analysis.primary and assessed.remediation is not Remediation.RELIEF:
+    if not analysis.primary and assessment.remediation is not Remediation.RELIEF:
         return ""
-    if only_if_named(assessed) and analysis.authority is Authority.PROVABLE:
-        return commands.repair(cluster, assessed.ordinal)
-    return commands.repair_for(cluster, analysis.authority, assessed)
+    if only_if_named(assessment) and analysis.authority is Authority.PROVABLE:
+        return commands.repair(cluster, assessment.ordinal)
+    return commands.repair_for(cluster, analysis.authority, assessment)
 
 
 def _diverged_finding(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
 ) -> Diagnosis | None:
-    """The only finding about a replica that the operator fences as diverged; None for other members."""
-    facts, assessed = cluster_of(evidence), analysis.assessment(member.name)
-    if facts is None or assessed is None or facts.hibernated or member.name not in facts.diverged:
+    """Return the finding about a replica that the operator has fenced as diverged; None for other members.
+
+    It replaces the other findings about that replica.
+    """
+    facts = cluster_of(evidence)
+    assessment = analysis.assessment(member.name)
+    if facts is None or assessment is None or facts.hibernated or member.name not in facts.diverged:
         return None
-    remedy = _repair_command(cluster, analysis, assessed)
+    remedy = _repair_command(cluster, analysis, assessment)
     if member in readable_when_stopped(evidence):
         remedy = commands.triage(cluster, "--deep=stop")
     elif failed(member.position):
@@ -217,7 +234,7 @@ def _diverged_finding(
         "cnpg-replica-diverged",
         Severity.CRITICAL,
         f"CloudNativePG has fenced {member.name}, because it diverged from the primary's timeline",
-        (*assessed.evidence, "a lifted fence returns until the replica has new PVCs or is promoted"),
+        (*assessment.evidence, "a lifted fence returns until the replica has new PVCs or is promoted"),
         remedy,
         member.name,
     )
@@ -226,7 +243,7 @@ def _diverged_finding(
 def _fenced_finding(
     cluster: ClusterRef,
     facts: ClusterFacts,
-    assessed: Assessment,
+    assessment: Assessment,
     endangered: tuple[str, ...],
     repair_command: str,
 ) -> Diagnosis:
@@ -235,30 +252,34 @@ def _fenced_finding(
     Lifting the fence is only advised if the member needs no repair (`repair_command` is "") and no member is
     `endangered`: the operator could rewind those members and lose their commits.
     """
-    name = assessed.member
-    observations, remedy = assessed.evidence, commands.unfence(cluster, facts, name)
+    name = assessment.member
+    observations = list(assessment.evidence)
     if repair_command:
-        observations, remedy = (*observations, assessed.reason), repair_command
+        observations.append(assessment.reason)
+        remedy = repair_command
     elif endangered:
-        observations = (
-            *observations,
-            f"without the fence, the operator may rewind {', '.join(endangered)} and lose commits",
+        observations.append(
+            f"without the fence, the operator may rewind {', '.join(endangered)} and lose commits"
         )
         remedy = commands.repair(cluster)
+    else:
+        remedy = commands.unfence(cluster, facts, name)
     severity = Severity.CRITICAL if name == facts.current_primary else Severity.WARNING
     summary = f"{name} is fenced: its server was stopped on purpose"
-    return Diagnosis("cnpg-member-fenced", severity, summary, observations, remedy, name)
+    return Diagnosis("cnpg-member-fenced", severity, summary, tuple(observations), remedy, name)
 
 
-def _recovery_finding(cluster: ClusterRef, member: MemberEvidence, why: str) -> Diagnosis:
+def _recovery_finding(cluster: ClusterRef, member: MemberEvidence, reason: str) -> Diagnosis:
     """Return the finding about a member that recovers or is being seeded, or whose seeding is stuck."""
-    if failure := member.failed_join:
-        log = (f"its log: {failure.error}",) if failure.error else ()
+    failure = member.failed_join
+    if failure:
+        retry_note = ", and tries again" if failure.retrying else ""
+        log_evidence = (f"its log: {failure.error}",) if failure.error else ()
         return Diagnosis(
             "cnpg-join-failed",
             Severity.WARNING if failure.retrying else Severity.CRITICAL,
-            f"the operator has failed to seed {member.name}{', and tries again' if failure.retrying else ''}",
-            (f"container {failure.container} of pod {failure.pod} ended with {failure.ended}", *log),
+            f"the operator has failed to seed {member.name}{retry_note}",
+            (f"container {failure.container} of pod {failure.pod} ended with {failure.ended}", *log_evidence),
             commands.logs(cluster, failure.pod, previous=failure.retrying, container=failure.container),
             member.name,
         )
@@ -267,33 +288,36 @@ def _recovery_finding(cluster: ClusterRef, member: MemberEvidence, why: str) -> 
             "cnpg-join-unschedulable",
             Severity.WARNING,
             f"{member.name} cannot be seeded until pod {member.unplaced_job} finds a node",
-            (why,),
+            (reason,),
             commands.describe_pod(cluster, member.unplaced_job),
             member.name,
         )
+    activity = "being seeded" if member.seeding else "recovering"
     return Diagnosis(
         "cnpg-member-returning",
         Severity.INFO if member.seeding else Severity.WARNING,
-        f"{member.name} is {'being seeded' if member.seeding else 'recovering'}; no repair is needed",
-        (why,),
+        f"{member.name} is {activity}; no repair is needed",
+        (reason,),
         commands.triage(cluster),
         member.name,
     )
 
 
-def _restore_leftovers(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
-    """Databases that restores left on the primary: half-loaded ones, and replaced ones that are kept."""
-    member = evidence.member(analysis.primary)
-    if member is None or not isinstance(member.server, Known):
+def _restore_leftover_findings(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis
+) -> tuple[Diagnosis, ...]:
+    """Return a finding for each database that a restore left on the primary, half-loaded or replaced."""
+    primary = evidence.member(analysis.primary)
+    if primary is None or not isinstance(primary.server, Known):
         return ()
     diagnoses = []
-    for database in member.server.value.databases:
+    for database in primary.server.value.databases:
         size = "size not read" if database.size is None else human(database.size)
         description = f"database {database.name} ({size})"
         if database.name.startswith(OLD_PREFIX):
-            diagnoses.append(_kept_database_finding(cluster, member.name, database, description))
+            diagnoses.append(_kept_database_finding(cluster, primary.name, database, description))
         elif database.loading or database.name.startswith(NEW_PREFIX):
-            diagnoses.append(_unfinished_restore_finding(cluster, member.name, database, description))
+            diagnoses.append(_unfinished_restore_finding(cluster, primary.name, database, description))
     return tuple(diagnoses)
 
 
@@ -302,7 +326,8 @@ def _unfinished_restore_finding(
 ) -> Diagnosis:
     """Return the finding about a database that a restore is still loading, or has left half-loaded."""
     summary = "a restore is loading, or was interrupted before its swap; the live databases are unchanged"
-    evidence, remedy = [description], f"hasteward restore {cluster.flags}"
+    evidence = [description]
+    remedy = f"hasteward restore {cluster.flags}"
     if not database.name.startswith(NEW_PREFIX):
         name = shlex.quote(database.name)
         evidence.append(f"if you have completed it by hand: hasteward discard --mark {name} {cluster.flags}")
@@ -314,13 +339,13 @@ def _kept_database_finding(
     cluster: ClusterRef, member: str, database: DatabaseSize, description: str
 ) -> Diagnosis:
     """Return the finding about a database that a restore or an undo has replaced and kept."""
-    drop = f"hasteward discard {shlex.quote(database.name)} {cluster.flags}"
+    discard_command = f"hasteward discard {shlex.quote(database.name)} {cluster.flags}"
     if database.undone:
         summary = "an undo kept the restored database; it takes space until you drop it"
-        return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (description,), drop, member)
+        return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (description,), discard_command, member)
     summary = "a restore kept the replaced database; it takes space until you drop it"
     evidence = (description, "once it is dropped, the restore cannot be undone")
-    return Diagnosis("cnpg-restore-kept", Severity.INFO, summary, evidence, drop, member)
+    return Diagnosis("cnpg-restore-kept", Severity.INFO, summary, evidence, discard_command, member)
 
 
 def _health_findings(
@@ -352,14 +377,17 @@ def _health_findings(
                 name,
             )
         case Health.UNDETERMINABLE:
+            if _is_exec_forbidden(evidence, name):
+                remedy = _exec_privilege_check_command(cluster)
+            else:
+                remedy = repair_command or commands.logs(cluster, name)
+            unknowns = tuple(f"unknown: {fact}" for fact in assessment.missing)
             yield Diagnosis(
                 "cnpg-member-unread",
                 Severity.WARNING,
                 f"the state of {name} is unknown",
-                (*assessment.evidence, *(f"unknown: {lacking}" for lacking in assessment.missing)),
-                _exec_privilege_check_command(cluster)
-                if _is_exec_forbidden(evidence, name)
-                else repair_command or commands.logs(cluster, name),
+                (*assessment.evidence, *unknowns),
+                remedy,
                 name,
             )
 
@@ -372,9 +400,11 @@ def _down_finding(
     The server may hang or refuse logins, or a fence may keep the operator from creating the pod.
     """
     name = assessment.member
-    identifier, summary = "cnpg-member-down", f"{name} is down"
+    identifier = "cnpg-member-down"
+    summary = f"{name} is down"
     remedy = repair_command or _investigation_command(cluster, evidence, name)
-    if name in {member.name for member in readable_when_stopped(evidence, patience=patience)}:
+    hanging_members = {member.name for member in readable_when_stopped(evidence, patience=patience)}
+    if name in hanging_members:
         identifier = "cnpg-server-hangs"
         summary = f"the server of {name} runs but does not answer, so its data could not be checked"
         remedy = commands.triage(cluster, "--deep=stop")
@@ -382,13 +412,11 @@ def _down_finding(
     if member is not None and Trouble.NO_LOGIN in member.troubles:
         identifier = "cnpg-logins-refused"
         summary = f"the server of {name} runs, but refuses logins because its files are damaged"
-    elif (
-        member is not None
-        and isinstance(member.pod, Absent)
-        and (fenced := fences_in_the_way(evidence, name))
-    ):
-        summary = f"{name} has no pod, and the operator creates none while {fenced[0]} is fenced"
-        remedy = commands.describe(cluster)
+    elif member is not None and isinstance(member.pod, Absent):
+        fenced = fences_in_the_way(evidence, name)
+        if fenced:
+            summary = f"{name} has no pod, and the operator creates none while {fenced[0]} is fenced"
+            remedy = commands.describe(cluster)
     return Diagnosis(identifier, Severity.CRITICAL, summary, assessment.evidence, remedy, name)
 
 
@@ -420,7 +448,10 @@ def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
     details: dict[str, Any] = {
         "primary": analysis.primary or None,
         "detachedVolumes": list(evidence.detached),
-        "questions": [{"kind": q.kind.value, "member": q.member, "text": q.text} for q in analysis.questions],
+        "questions": [
+            {"kind": question.kind.value, "member": question.member, "text": question.text}
+            for question in analysis.questions
+        ],
     }
     if isinstance(evidence.cluster, Known):
         facts = evidence.cluster.value
@@ -431,32 +462,35 @@ def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
             "fenced": sorted(facts.fenced),
             "hibernated": facts.hibernated,
         }
-    member = evidence.member(analysis.primary)
-    if member is not None and isinstance(member.server, Known):
-        server = member.server.value
-        details |= {
-            "standbys": [
-                {
-                    "name": s.name,
-                    "state": s.state,
-                    "syncState": s.sync_state,
-                    "sentLsn": str(s.sent) if s.sent else None,
-                    "replayedLsn": str(s.replayed) if s.replayed else None,
-                    "lagBytes": s.lag_bytes,
-                }
-                for s in server.standbys
-            ],
-            "slots": [
-                {
-                    "name": s.name,
-                    "kind": s.kind,
-                    "active": s.active,
-                    "restartLsn": str(s.restart) if s.restart else None,
-                    "database": s.database or None,
-                    "walStatus": s.wal_status,
-                }
-                for s in server.slots
-            ],
-            "databases": [{"name": d.name, "bytes": d.size} for d in server.databases],
-        }
+    primary = evidence.member(analysis.primary)
+    if primary is not None and isinstance(primary.server, Known):
+        details |= _primary_details(primary.server.value)
     return details
+
+
+def _primary_details(server: ServerFacts) -> dict[str, Any]:
+    """Return the primary's standbys, replication slots and databases as JSON for the triage report."""
+    standbys = [
+        {
+            "name": standby.name,
+            "state": standby.state,
+            "syncState": standby.sync_state,
+            "sentLsn": str(standby.sent) if standby.sent else None,
+            "replayedLsn": str(standby.replayed) if standby.replayed else None,
+            "lagBytes": standby.lag_bytes,
+        }
+        for standby in server.standbys
+    ]
+    slots = [
+        {
+            "name": slot.name,
+            "kind": slot.kind,
+            "active": slot.active,
+            "restartLsn": str(slot.restart) if slot.restart else None,
+            "database": slot.database or None,
+            "walStatus": slot.wal_status,
+        }
+        for slot in server.slots
+    ]
+    databases = [{"name": database.name, "bytes": database.size} for database in server.databases]
+    return {"standbys": standbys, "slots": slots, "databases": databases}

@@ -15,16 +15,16 @@ from hasteward_cnpg.facts.capacity import counted, nearly_full
 from hasteward_sql.postgresql.facts.quoting import literal
 
 #: a commit that waits longer is not just slow
-_LONG_SECONDS = 10.0
+_HANGING_COMMIT_SECONDS = 10.0
 #: a failed write in the log is reported for this long
 _RECENT_SECONDS = 300.0
 
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
-    """What prevents clients from working, the primary's problems first."""
+    """Yield findings about what prevents clients from working, the primary's problems first."""
     facts = cluster_of(evidence)
-    named = facts.current_primary if facts is not None else ""
-    for member in sorted(evidence.members, key=lambda member: member.name != named):
+    primary_name = facts.current_primary if facts is not None else ""
+    for member in sorted(evidence.members, key=lambda member: member.name != primary_name):
         yield from disk_full(cluster, evidence, analysis, member)
         yield from _writes_fail(cluster, facts, member)
         yield from _out_of_connections(cluster, member)
@@ -45,14 +45,17 @@ def _writes_fail(
     observations = [
         f"the volume of spec.{volume.field}: {volume.fault}" for volume in member.volumes if volume.fault
     ]
-    is_critical, remedy = bool(observations), commands.describe_pod(cluster, member.name)
-    write = member.failed_write
-    if write is not None and write.age < _RECENT_SECONDS:
-        observations.append(f"its log, {write.age:.0f} s ago: {write.line}")
+    has_faulty_volume = bool(observations)
+    is_critical = has_faulty_volume
+    remedy = commands.describe_pod(cluster, member.name)
+    failed_write = member.failed_write
+    if failed_write is not None and failed_write.age < _RECENT_SECONDS:
+        observations.append(f"its log, {failed_write.age:.0f} s ago: {failed_write.line}")
         fullest_volume = min(member.volumes, key=lambda volume: volume.free, default=None)
-        if write.for_space and fullest_volume is not None and not is_critical:
+        if failed_write.for_space and fullest_volume is not None and not has_faulty_volume:
             remedy = more_space(cluster, facts, member, fullest_volume.field)
-        is_critical = is_critical or not write.for_space or any(map(nearly_full, member.volumes))
+        is_low_on_space = any(nearly_full(volume) for volume in member.volumes)
+        is_critical = has_faulty_volume or not failed_write.for_space or is_low_on_space
     if observations:
         severity = Severity.CRITICAL if is_critical else Severity.WARNING
         summary = f"writes {'fail' if is_critical else 'have failed'} on a volume of {member.name}"
@@ -69,60 +72,67 @@ def _out_of_connections(cluster: ClusterRef, member: MemberEvidence) -> Iterator
         "cnpg-connections-exhausted",
         Severity.CRITICAL,
         f"{member.name} has no free connection: clients are rejected (too many clients already)",
-        (f"{counted(connections.used, 'connection')} taken{largest_share}", *_limits(connections)),
-        _end_sessions(cluster, member, connections),
+        (f"{counted(connections.used, 'connection')} taken{largest_share}", *_limit_evidence(connections)),
+        _end_sessions_command(cluster, member, connections),
         member.name,
     )
 
 
-def _limits(connections: Connections) -> tuple[str, ...]:
+def _limit_evidence(connections: Connections) -> tuple[str, ...]:
     """Return the line of evidence about max_connections, or no line if the limit is unknown."""
     if not connections.limit:
         return ()
     return (f"max_connections {connections.limit}, {connections.reserved} of them reserved",)
 
 
-def _end_sessions(cluster: ClusterRef, member: MemberEvidence, connections: Connections) -> str:
+def _end_sessions_command(cluster: ClusterRef, member: MemberEvidence, connections: Connections) -> str:
     """Return the command that ends the sessions of the role with the most connections.
 
     If the role has idle sessions, only these are ended. A server that does not answer gets signals instead of
     SQL; if the role is unknown too, the command only lists the sessions.
     """
-    idle = connections.idle > 0
+    only_idle = connections.idle > 0
     if isinstance(member.server, Known):
-        condition = f"usename = {literal(connections.holder)}" + (" AND state = 'idle'" if idle else "")
+        idle_filter = " AND state = 'idle'" if only_idle else ""
+        condition = f"usename = {literal(connections.holder)}{idle_filter}"
         sql = f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {condition}"  # noqa: S608  quoted
         return commands.psql(cluster, member.name, sql)
     if not connections.holder:
         return commands.list_sessions(cluster, member.name)
-    return commands.end_sessions(cluster, member.name, connections.holder, idle=idle)
+    return commands.end_sessions(cluster, member.name, connections.holder, idle=only_idle)
 
 
 def _hanging_commits(
     cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence, sync: Synchronous | None
 ) -> Iterator[Diagnosis]:
     """Yield a finding if synchronous standbys are missing, or commits have waited too long for them."""
-    if sync is None or not (sync.lacking or (sync.waiting and sync.longest > _LONG_SECONDS)):
+    if sync is None:
         return
-    waiting = ""
+    has_long_wait = sync.waiting and sync.longest > _HANGING_COMMIT_SECONDS
+    if not sync.lacking and not has_long_wait:
+        return
+    observations = [
+        f"synchronous_standby_names is {sync.names}: {sync.needed} must confirm, {sync.confirming} can"
+    ]
     if sync.waiting:
-        waiting = f"{counted(sync.waiting, 'session')} waiting, the longest for {sync.longest:.0f} s"
-    observations = (
-        f"synchronous_standby_names is {sync.names}: {sync.needed} must confirm, {sync.confirming} can",
-        *filter(None, (waiting,)),
-    )
+        observations.append(
+            f"{counted(sync.waiting, 'session')} waiting, the longest for {sync.longest:.0f} s"
+        )
     yield Diagnosis(
         "cnpg-commits-hang",
         Severity.CRITICAL,
         f"commits on {member.name} hang: synchronous standbys that have to confirm them are missing",
-        observations,
-        commands.patch(cluster, _relaxed_durability(facts)),
+        tuple(observations),
+        commands.patch(cluster, _relaxed_durability_patch(facts)),
         member.name,
     )
 
 
-def _relaxed_durability(facts: ClusterFacts | None) -> object:
-    """The change that lets commits finish without the missing standbys, in the form that the Cluster uses."""
+def _relaxed_durability_patch(facts: ClusterFacts | None) -> object:
+    """Return the Cluster patch that lets commits finish without the missing synchronous standbys.
+
+    The patch uses the legacy setting if the Cluster does.
+    """
     if facts is not None and facts.legacy_synchronous:
         return {"spec": {"minSyncReplicas": 0}}
     return {"spec": {"postgresql": {"synchronous": {"dataDurability": "preferred"}}}}

@@ -10,13 +10,15 @@ from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.space import cannot_grow
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import MIB, human
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
 #: findings about an operator that does not reconcile the cluster
-_IDLE = {"cnpg-operator-silent", "cnpg-reconciliation-off", "cnpg-hibernated"}
+_IDLE_OPERATOR_FINDINGS = {"cnpg-operator-silent", "cnpg-reconciliation-off", "cnpg-hibernated"}
+#: the space that a restore needs on top of the size of the databases
+_RESTORE_MARGIN_BYTES = 64 * MIB
 
 
 def operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs]) -> Check:
@@ -24,7 +26,7 @@ def operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInpu
     if not isinstance(evidence.cluster, Known):
         return Check("operator", why_not(evidence.cluster), Verdict.SKIPPED)
     for finding in findings(cluster, evidence, analyse(evidence)):
-        if finding.id in _IDLE:
+        if finding.id in _IDLE_OPERATOR_FINDINGS:
             return Check.diagnosed("operator", finding)
     version = inputs.value.version if isinstance(inputs, Known) else None
     version_text = ".".join(map(str, version)) if version else "of unknown version"
@@ -39,39 +41,41 @@ def capacity(
     `fixed` names the PVCs that cannot be enlarged.
     """
     servers = [member.server.value for member in evidence.members if isinstance(member.server, Known)]
-    primary = next((server for server in servers if not server.in_recovery), None)
-    if primary is None:
+    primaries = [server for server in servers if not server.in_recovery]
+    if not primaries:
         return Check("capacity", "no primary answers, so the size of its data is unknown", Verdict.SKIPPED)
     if not isinstance(inputs, Known):
         return Check("capacity", why_not(inputs), Verdict.SKIPPED)
+
+    needed_bytes = _bytes_needed_for_restore(primaries[0])
+    readings = {name: member.free_space for name, member in inputs.value.members.items()}
+    free_bytes = {name: space.value.data for name, space in readings.items() if isinstance(space, Known)}
+    fullest = min(free_bytes, key=lambda name: free_bytes[name], default=None)
+    if fullest is not None and free_bytes[fullest] < needed_bytes:
+        if fullest in fixed:
+            remedy = cannot_grow(cluster, fullest)
+        else:
+            remedy = commands.enlarge(cluster, cluster_of(evidence), "storage", fullest)
+        return Check(
+            "capacity",
+            f"{fullest} has {human(free_bytes[fullest])} free, but a restore of everything needs"
+            f" {human(needed_bytes)} beside the live data",
+            Verdict.WARNING,
+            remedy,
+        )
+    read_failures = [why_not(space) for space in readings.values() if why_not(space)]
+    if read_failures:
+        return Check("capacity", "; ".join(read_failures), Verdict.SKIPPED)
+    return Check(
+        "capacity",
+        f"every member has space for a restore of everything beside the live data ({human(needed_bytes)})",
+    )
+
+
+def _bytes_needed_for_restore(primary: ServerFacts) -> int:
+    """Return the size of the live databases plus a margin. Leftovers of earlier restores do not count."""
     restore_prefixes = (NEW_PREFIX, OLD_PREFIX)
     live_databases = [
         database for database in primary.databases if not database.name.startswith(restore_prefixes)
     ]
-    need = 64 * MIB + sum(database.size or 0 for database in live_databases)
-    free = {name: member.free_space for name, member in inputs.value.members.items()}
-    short = {
-        name: space.value.data
-        for name, space in free.items()
-        if isinstance(space, Known) and space.value.data < need
-    }
-    if short:
-        name = min(short, key=lambda member: short[member])
-        facts = cluster_of(evidence)
-        return Check(
-            "capacity",
-            f"{name} has {human(short[name])} free, but a restore of everything needs {human(need)} beside"
-            " the"
-            " live data",
-            Verdict.WARNING,
-            cannot_grow(cluster, name)
-            if name in fixed
-            else commands.enlarge(cluster, facts, "storage", name),
-        )
-    unread = [why_not(space) for space in free.values() if why_not(space)]
-    if unread:
-        return Check("capacity", "; ".join(unread), Verdict.SKIPPED)
-    return Check(
-        "capacity",
-        f"every member has space for a restore of everything beside the live data ({human(need)})",
-    )
+    return _RESTORE_MARGIN_BYTES + sum(database.size or 0 for database in live_databases)

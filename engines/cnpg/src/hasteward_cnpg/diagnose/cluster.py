@@ -15,31 +15,32 @@ from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_POD
 
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
-    """The findings, those about the latest data first; `diagnose` sorts them by severity."""
+    """Yield the findings about the whole cluster, beginning with which member has the latest data."""
     facts = cluster_of(evidence)
-    yield from _authority(cluster, evidence, analysis)
+    yield from _authority_findings(cluster, evidence, analysis)
     yield from _two_primaries(cluster, analysis)
     if facts is not None:
         yield from _change_of_primary(cluster, facts, evidence, analysis)
         yield from _annotation_findings(cluster, facts)
     yield from _operator_inactive(evidence)
     for member in evidence.members:
-        yield from _rewound(cluster, member)
+        yield from _timeline_rewind_findings(cluster, member)
         yield from _pvc_findings(cluster, member)
 
 
-def _authority(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
+def _authority_findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
     """Yield findings if the primary lacks the latest data, members have diverged, or files give no position.
 
     Where a person must decide, the remedy is a plain repair, which lists the choices.
     """
-    against = tuple(q.text for q in analysis.questions if q.kind in {Uncertainty.AHEAD, Uncertainty.DIVERGED})
+    conflict_kinds = {Uncertainty.AHEAD, Uncertainty.DIVERGED}
+    objections = tuple(question.text for question in analysis.questions if question.kind in conflict_kinds)
     match analysis.authority:
         case Authority.LEADER_NOT_PRIMARY:
-            yield _ahead(cluster, evidence, analysis, against)
+            yield _leader_not_primary_finding(cluster, evidence, analysis, objections)
         case Authority.DIVERGED:
             summary = "each branch has commits that the others lack"
-            yield Diagnosis("cnpg-diverged", Severity.CRITICAL, summary, against, commands.repair(cluster))
+            yield Diagnosis("cnpg-diverged", Severity.CRITICAL, summary, objections, commands.repair(cluster))
         case Authority.PROVABLE | Authority.UNDETERMINABLE | Authority.MAJORITY_LOST:
             pass
     for name in analysis.illegible:
@@ -53,7 +54,7 @@ def _authority(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> I
         )
 
 
-def _ahead(
+def _leader_not_primary_finding(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, objections: tuple[str, ...]
 ) -> Diagnosis:
     """Return the finding that a member other than the primary has the latest data and should be promoted.
@@ -62,7 +63,8 @@ def _ahead(
     promoted first.
     """
     leader = analysis.newest[0]
-    member, assessed = evidence.member(leader), analysis.assessment(leader)
+    member = evidence.member(leader)
+    assessment = analysis.assessment(leader)
     if member is None or (member.writes and not isinstance(member.server, Known)):
         objections = (
             *objections,
@@ -73,76 +75,92 @@ def _ahead(
         Severity.CRITICAL,
         f"the latest data is on {', '.join(analysis.newest)}, which is not the primary",
         objections,
-        commands.promote(cluster, None if assessed is None else assessed.ordinal),
+        commands.promote(cluster, None if assessment is None else assessment.ordinal),
         leader,
     )
 
 
 def _two_primaries(cluster: ClusterRef, analysis: Analysis) -> Iterator[Diagnosis]:
+    """Yield a finding, with the evidence of each primary, if more than one member acts as primary."""
+    primaries = [assessment for assessment in analysis.assessments if assessment.role == "primary"]
     for question in analysis.questions:
-        if question.kind is Uncertainty.TWO_PRIMARIES:
-            observations = tuple(
-                f"{assessed.member}: {line}"
-                for assessed in analysis.assessments
-                if assessed.role == "primary"
-                for line in assessed.evidence
-            )
-            remedy = commands.describe(cluster)
-            yield Diagnosis("cnpg-two-primaries", Severity.CRITICAL, question.text, observations, remedy)
+        if question.kind is not Uncertainty.TWO_PRIMARIES:
+            continue
+        observations = []
+        for primary in primaries:
+            observations += [f"{primary.member}: {line}" for line in primary.evidence]
+        remedy = commands.describe(cluster)
+        yield Diagnosis("cnpg-two-primaries", Severity.CRITICAL, question.text, tuple(observations), remedy)
 
 
 def _change_of_primary(
     cluster: ClusterRef, facts: ClusterFacts, evidence: Evidence, analysis: Analysis
 ) -> Iterator[Diagnosis]:
-    """Yield a finding if the cluster has no primary yet, or a switchover has not finished.
-
-    Cancelling the switchover is only advised if the target is proven to be a standby still, and so has no
-    commits of its own.
-    """
+    """Yield a finding if the cluster has no primary yet, or a switchover has not finished."""
     if facts.creating:
         summary = "the cluster is being created and has no primary yet"
         phase = (f"phase: {facts.phase or 'none'}",)
         yield Diagnosis("cnpg-being-created", Severity.INFO, summary, phase, commands.describe(cluster))
-    if not facts.switching:
-        return
-    old, target = facts.current_primary, evidence.member(facts.target_primary)
-    observations = [f"currentPrimary {old}, targetPrimary {facts.target_primary}"]
+    if facts.switching:
+        yield _switchover_finding(cluster, facts, evidence, analysis)
+
+
+def _switchover_finding(
+    cluster: ClusterRef, facts: ClusterFacts, evidence: Evidence, analysis: Analysis
+) -> Diagnosis:
+    """Return the finding about an unfinished switchover, with its cause if that is known.
+
+    The old primary may be fenced, or the target may be down or lack WAL. Cancelling the switchover is only
+    advised if the target is proven to be a standby still, and so has no commits of its own.
+    """
+    old_primary = facts.current_primary
+    target = evidence.member(facts.target_primary)
+    observations = [f"currentPrimary {old_primary}, targetPrimary {facts.target_primary}"]
     remedy = commands.describe(cluster)
-    if facts.is_fenced(old):
-        observations.append(f"{old} is fenced and keeps the primary's Lease, so the switchover waits for it")
-        if analysis.standing.get(facts.target_primary) is Standing.COMPLETE and "*" not in facts.fenced:
-            remedy = commands.unfence(cluster, facts, old)
+    if facts.is_fenced(old_primary):
+        observations.append(
+            f"{old_primary} is fenced and keeps the primary's Lease, so the switchover waits for it"
+        )
+        is_target_complete = analysis.standing.get(facts.target_primary) is Standing.COMPLETE
+        if is_target_complete and "*" not in facts.fenced:
+            remedy = commands.unfence(cluster, facts, old_primary)
         elif _is_proven_standby(target):
-            remedy = commands.cancel_switchover(cluster, old)
+            remedy = commands.cancel_switchover(cluster, old_primary)
     elif (
         target is not None and not isinstance(target.server, Known) and target.name not in analysis.recovering
     ):
-        observations.append(f"{target.name} is down; without the switchover, {old} becomes the primary again")
+        observations.append(
+            f"{target.name} is down; without the switchover, {old_primary} becomes the primary again"
+        )
         if _is_proven_standby(target):
-            remedy = commands.cancel_switchover(cluster, old)
+            remedy = commands.cancel_switchover(cluster, old_primary)
         elif failed(target.position):
             remedy = commands.triage(cluster, "--deep")
     elif _target_waits_for_wal(facts, evidence, analysis):
         observations.append(
-            f"{facts.target_primary} lacks WAL of {old}, which has stopped and cannot send it"
+            f"{facts.target_primary} lacks WAL of {old_primary}, which has stopped and cannot send it"
         )
-        remedy = commands.cancel_switchover(cluster, old)
+        remedy = commands.cancel_switchover(cluster, old_primary)
     summary = "a switchover is in progress; if it lasts, the target cannot take over"
     # a switchover that is held back has left the cluster without a primary
     severity = Severity.CRITICAL if _target_waits_for_wal(facts, evidence, analysis) else Severity.WARNING
-    yield Diagnosis("cnpg-switchover-stuck", severity, summary, tuple(observations), remedy)
+    return Diagnosis("cnpg-switchover-stuck", severity, summary, tuple(observations), remedy)
 
 
 def _target_waits_for_wal(facts: ClusterFacts, evidence: Evidence, analysis: Analysis) -> bool:
-    """Whether the target has long been waiting for WAL of the stopped primary, as it does from 1.31 on."""
-    old, target = evidence.member(facts.current_primary), facts.target_primary
-    stopped = old is not None and old.has_container and isinstance(old.files, Known)
+    """Return whether the switchover's target is stuck waiting for WAL of the stopped primary.
+
+    From CloudNativePG 1.31 on, the target waits for that WAL before it takes over.
+    """
+    primary = evidence.member(facts.current_primary)
+    target = facts.target_primary
+    is_primary_stopped = primary is not None and primary.has_container and isinstance(primary.files, Known)
     stays_behind = analysis.standing.get(target) is Standing.BEHIND and target not in analysis.recovering
-    return stopped and stays_behind and _is_proven_standby(evidence.member(target))
+    return is_primary_stopped and stays_behind and _is_proven_standby(evidence.member(target))
 
 
 def _is_proven_standby(target: MemberEvidence | None) -> bool:
-    """Whether the target is proven to be a standby still, so that it has no commits of its own."""
+    """Return whether the switchover's target is proven to be a standby, without commits of its own."""
     return target is not None and isinstance(target.position, Known) and not target.writes
 
 
@@ -175,18 +193,19 @@ def _annotation_findings(cluster: ClusterRef, facts: ClusterFacts) -> Iterator[D
 
 
 def _operator_inactive(evidence: Evidence) -> Iterator[Diagnosis]:
-    why = operator_inactive(evidence)
-    if why:
+    """Yield a finding if the evidence shows that the CloudNativePG operator does not work."""
+    reason = operator_inactive(evidence)
+    if reason:
         yield Diagnosis(
             "cnpg-operator-silent",
             Severity.CRITICAL,
             "the operator does not work: it repairs nothing and recreates no pods",
-            (why,),
+            (reason,),
             OPERATOR_PODS,
         )
 
 
-def _rewound(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
+def _timeline_rewind_findings(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
     """Yield a finding for each point-in-time restore in the member's history; it may have gone unnoticed."""
     if not isinstance(member.position, Known):
         return

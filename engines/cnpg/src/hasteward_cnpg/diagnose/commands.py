@@ -1,4 +1,4 @@
-"""The commands in findings, quoted for a shell, one per line. Pure."""
+"""Builds the commands that findings advise, quoted for a shell, one per line. Pure."""
 
 from __future__ import annotations
 
@@ -14,69 +14,74 @@ from hasteward_cnpg.resources import CONTAINER, FENCED_INSTANCES, LABEL_CLUSTER,
 from hasteward_sql.formatting import doubled
 
 #: characters without a meaning inside double quotes
-_PLAIN = re.compile(r'[^"$`\\!\n]*')
+_SAFE_IN_DOUBLE_QUOTES = re.compile(r'[^"$`\\!\n]*')
 #: characters with a meaning for grep -E
-_SPECIAL = re.compile(r"[.[\\()*+?{|^$]")
+_GREP_METACHARACTERS = re.compile(r"[.[\\()*+?{|^$]")
 _KIND = "clusters.postgresql.cnpg.io"
 
 
 def shell_word(text: str) -> str:
-    """`text` as one word for a shell, as readable as possible."""
-    return f'"{text}"' if "'" in text and _PLAIN.fullmatch(text) else shlex.quote(text)
+    """Quote `text` as one shell word. Text with single quotes gets double quotes where that is safe."""
+    return f'"{text}"' if "'" in text and _SAFE_IN_DOUBLE_QUOTES.fullmatch(text) else shlex.quote(text)
 
 
 def triage(cluster: ClusterRef, depth: str = "") -> str:
-    """Triage again; `depth` is ``--deep`` or ``--deep=stop``."""
+    """Return the command that triages the cluster; `depth` is "", ``--deep`` or ``--deep=stop``."""
     return f"hasteward triage {cluster.flags} {depth}".rstrip()
 
 
 def repair(cluster: ClusterRef, ordinal: int | None = None) -> str:
-    """Repair the cluster, or one member."""
+    """Return the command that repairs the member `ordinal`; with None, the cluster."""
     option = "" if ordinal is None else f" -i {ordinal}"
     return f"hasteward repair {cluster.flags}{option}"
 
 
 def promote(cluster: ClusterRef, ordinal: int | None, *, force: bool = False) -> str:
     """Return the command that promotes a member, so that its data becomes the cluster's data."""
-    return f"hasteward repair {cluster.flags} --promote {ordinal}{' --force' if force else ''}"
+    option = " --force" if force else ""
+    return f"hasteward repair {cluster.flags} --promote {ordinal}{option}"
 
 
 def save(cluster: ClusterRef, ordinal: int | None) -> str:
     """Return the command that backs up the member `ordinal`, running or not; with None, the cluster."""
-    return f"hasteward backup {cluster.flags}" + ("" if ordinal is None else f" -i {ordinal}")
+    option = "" if ordinal is None else f" -i {ordinal}"
+    return f"hasteward backup {cluster.flags}{option}"
 
 
 def describe(cluster: ClusterRef) -> str:
-    """Show the Cluster object."""
+    """Return the command that shows the Cluster object."""
     return f"kubectl describe {_KIND} {cluster.name} -n {cluster.namespace}"
 
 
 def describe_pod(cluster: ClusterRef, member: str) -> str:
-    """Show a pod."""
+    """Return the command that shows the member's pod."""
     return f"kubectl describe pod {member} -n {cluster.namespace}"
 
 
 def logs(cluster: ClusterRef, member: str, *, previous: bool = False, container: str = CONTAINER) -> str:
-    """Show the log of a server, or that of its previous container."""
+    """Return the command that shows the log of a container's current or `previous` run."""
     option = "--previous" if previous else "--tail=200"
     return f"kubectl logs {member} -n {cluster.namespace} -c {container} {option}"
 
 
 def annotate(cluster: ClusterRef, change: str) -> str:
-    """Change an annotation of the Cluster."""
+    """Return the command that changes an annotation of the Cluster; `change` is in kubectl's syntax."""
     return f"kubectl annotate {_KIND} {cluster.name} -n {cluster.namespace} {change}"
 
 
 def unfence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
-    """Lift the fence of a member; a fence of ``*`` is lifted for all."""
-    left = sorted(facts.fenced - {member})
-    if not left or "*" in left:
+    """Return the command that lifts the member's fence. A fence of ``*`` is lifted for all members."""
+    still_fenced = sorted(facts.fenced - {member})
+    if not still_fenced or "*" in still_fenced:
         return annotate(cluster, f"{FENCED_INSTANCES}-")
-    return annotate(cluster, f"--overwrite {FENCED_INSTANCES}={shlex.quote(json.dumps(left))}")
+    return annotate(cluster, f"--overwrite {FENCED_INSTANCES}={shlex.quote(json.dumps(still_fenced))}")
 
 
 def cancel_switchover(cluster: ClusterRef, primary: str) -> str:
-    """Make the current primary the target again, unless the switchover has ended meanwhile."""
+    """Return the command that makes the current primary the target again.
+
+    The patch fails if the switchover has finished meanwhile.
+    """
     change = [
         {"op": "test", "path": "/status/currentPrimary", "value": primary},
         {"op": "replace", "path": "/status/targetPrimary", "value": primary},
@@ -85,33 +90,41 @@ def cancel_switchover(cluster: ClusterRef, primary: str) -> str:
 
 
 def destroy(cluster: ClusterRef, member: str) -> str:
-    """Delete what is left of a member, as ``kubectl cnpg destroy`` does, which needs a plugin."""
+    """Return the command that deletes a member's pods, Jobs and PVCs.
+
+    It does what ``kubectl cnpg destroy`` does, without needing that plugin.
+    """
     labels = f"{LABEL_CLUSTER}={cluster.name},{LABEL_INSTANCE}={member}"
     return f"kubectl delete pods,jobs,persistentvolumeclaims -n {cluster.namespace} -l {labels}"
 
 
 def events(cluster: ClusterRef, name: str) -> str:
-    """Show the events of an object, whether it exists or not."""
+    """Return the command that shows the events of an object, whether the object exists or not."""
     return f"kubectl get events -n {cluster.namespace} --field-selector involvedObject.name={name}"
 
 
 def psql(cluster: ClusterRef, member: str, sql: str) -> str:
-    """Run a statement on a member's server."""
-    pod = f"kubectl exec -n {cluster.namespace} {member} -c {CONTAINER}"
-    return f"{pod} -- psql -U {SUPERUSER} -c {shell_word(sql)}"
+    """Return the command that runs an SQL statement on the member's server."""
+    exec_prefix = f"kubectl exec -n {cluster.namespace} {member} -c {CONTAINER}"
+    return f"{exec_prefix} -- psql -U {SUPERUSER} -c {shell_word(sql)}"
 
 
 def end_sessions(cluster: ClusterRef, member: str, role: str, *, idle: bool) -> str:
-    """End a role's sessions with a signal, on a server that accepts no connection to do it with SQL."""
-    who = _SPECIAL.sub(r"\\\g<0>", role)
+    """Return the command that ends a role's sessions with a signal; with `idle`, only the idle sessions.
+
+    This is for a server that has no connection left for SQL. Sessions are found by their process titles, such
+    as ``postgres: pg: app shop 10.0.0.7(51234) idle``.
+    """
+    escaped_role = _GREP_METACHARACTERS.sub(r"\\\g<0>", role)
     # anchored at the end, because "idle in transaction" begins the same
-    pattern = rf"^postgres: ([^ ]+: )?{who} [^ ]+ (\[local]|[^ ]+\([0-9]+\))" + (" idle *$" if idle else "")
+    state_pattern = " idle *$" if idle else ""
+    pattern = rf"^postgres: ([^ ]+: )?{escaped_role} [^ ]+ (\[local]|[^ ]+\([0-9]+\))" + state_pattern
     script = 'kill $(grep -lszE "$1" /proc/[0-9]*/cmdline | cut -d/ -f3)'
     return _exec_command(cluster, member, "sh", "-c", script, "sh", pattern)
 
 
 def list_sessions(cluster: ClusterRef, member: str) -> str:
-    """Show the processes of a server that accepts no connection."""
+    """Return the command that shows the processes of a server that accepts no connection."""
     return _exec_command(cluster, member, "sh", "-c", TITLES)
 
 
@@ -121,13 +134,15 @@ def _exec_command(cluster: ClusterRef, member: str, *argv: str) -> str:
 
 def patch(cluster: ClusterRef, change: object) -> str:
     """Return the command that patches the Cluster: a list is a JSON patch, anything else a merge patch."""
-    text = shlex.quote(json.dumps(change, separators=(",", ":")))
-    kind = "json" if isinstance(change, list) else "merge"
-    return f"kubectl patch {_KIND} {cluster.name} -n {cluster.namespace} --type {kind} -p {text}"
+    quoted_patch = shlex.quote(json.dumps(change, separators=(",", ":")))
+    patch_type = "json" if isinstance(change, list) else "merge"
+    return (
+        f"kubectl patch {_KIND} {cluster.name} -n {cluster.namespace} --type {patch_type} -p {quoted_patch}"
+    )
 
 
 def _doubled_size(facts: ClusterFacts | None, field: str) -> str:
-    """Twice the declared size of one kind of volume; "" if none is declared."""
+    """Return twice the size that the Cluster declares for the volume `field`; "" if it declares none."""
     return doubled(dict(facts.sizes).get(field, "")) if facts is not None else ""
 
 
@@ -139,11 +154,13 @@ def enlarge(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member:
     size = _doubled_size(facts, field)
     if facts is None or not size:
         return f"kubectl describe pvc {member} -n {cluster.namespace}"
-    kind, _, name = field.partition(" ")
-    if not name:
-        return patch(cluster, {"spec": {kind: {"size": size}}})
-    index = [declared for declared, _ in facts.sizes if declared.startswith(f"{kind} ")].index(field)
-    path = f"/spec/{kind}/{index}/storage/size"
+    spec_key, _, tablespace = field.partition(" ")
+    if not tablespace:
+        return patch(cluster, {"spec": {spec_key: {"size": size}}})
+    # A field with a name is a tablespace, which the patch addresses by its index in the spec's list.
+    tablespace_fields = [declared for declared, _size in facts.sizes if declared.startswith(f"{spec_key} ")]
+    index = tablespace_fields.index(field)
+    path = f"/spec/{spec_key}/{index}/storage/size"
     return patch(cluster, [{"op": "replace", "path": path, "value": size}])
 
 
@@ -153,7 +170,8 @@ def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str,
     Once a volume is full the operator resizes none, even while the server still runs, so the PVC is patched
     too.
     """
-    size, patch_cluster = _doubled_size(facts, field), enlarge(cluster, facts, field, member)
+    size = _doubled_size(facts, field)
+    patch_cluster = enlarge(cluster, facts, field, member)
     if not size:
         return patch_cluster
     claim = claim_of(member, field)
@@ -162,11 +180,11 @@ def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str,
     return f"{patch_pvc}\n{patch_cluster}"
 
 
-def repair_for(cluster: ClusterRef, authority: Authority, assessed: Assessment) -> str:
+def repair_for(cluster: ClusterRef, authority: Authority, assessment: Assessment) -> str:
     """Return the command that repairs a member; "" if there is none, or its data must be checked first."""
-    if assessed.remediation is Remediation.RELIEF and authority is not Authority.UNDETERMINABLE:
-        return repair(cluster, None if authority is Authority.PROVABLE else assessed.ordinal)
-    if assessed.remediation not in {Remediation.RESTART, Remediation.REWIND, Remediation.RESEED}:
+    if assessment.remediation is Remediation.RELIEF and authority is not Authority.UNDETERMINABLE:
+        return repair(cluster, None if authority is Authority.PROVABLE else assessment.ordinal)
+    if assessment.remediation not in {Remediation.RESTART, Remediation.REWIND, Remediation.RESEED}:
         return ""
-    # where the members have diverged, a repair names the choices; none of them is ours to make
+    # If the members have diverged, a plain repair lists the choices, and the user must decide.
     return repair(cluster) if authority in {Authority.PROVABLE, Authority.DIVERGED} else ""

@@ -14,7 +14,8 @@ from hasteward_cnpg.resources import SLOT_PREFIX
 #: readiness probes run every ten seconds, and a pod becomes unready after three failures
 _UNREADY_SECONDS = 60.0
 
-_TROUBLES: dict[Trouble, tuple[str, Severity, str]] = {
+#: the identifier, severity and summary of the finding for each known problem
+_TROUBLE_FINDINGS: dict[Trouble, tuple[str, Severity, str]] = {
     Trouble.NO_CHECKPOINT: (
         "cnpg-invalid-checkpoint",
         Severity.CRITICAL,
@@ -48,19 +49,19 @@ _TROUBLES: dict[Trouble, tuple[str, Severity, str]] = {
 }
 
 
-def log_findings(cluster: ClusterRef, member: MemberEvidence, heal: str) -> Iterator[Diagnosis]:
+def log_findings(cluster: ClusterRef, member: MemberEvidence, repair_command: str) -> Iterator[Diagnosis]:
     """Yield a finding for each known problem in the member's log or files.
 
-    `heal` is the repair command, or "" if there is none.
+    `repair_command` is "" if no repair helps the member.
     """
-    for trouble in sorted(member.troubles & _TROUBLES.keys()):
-        identifier, severity, summary = _TROUBLES[trouble]
+    for trouble in sorted(member.troubles & _TROUBLE_FINDINGS.keys()):
+        identifier, severity, summary = _TROUBLE_FINDINGS[trouble]
         yield Diagnosis(
             identifier,
             severity,
             f"{member.name} {summary}",
             (f"its log or its files: {trouble.value}",),
-            heal or _manual_remedy(cluster, member, trouble),
+            repair_command or _manual_remedy(cluster, member, trouble),
             member.name,
         )
 
@@ -77,34 +78,34 @@ def _manual_remedy(cluster: ClusterRef, member: MemberEvidence, trouble: Trouble
 
 
 def never_received(
-    cluster: ClusterRef, member: MemberEvidence, primary: ServerFacts | None, heal: str
+    cluster: ClusterRef, member: MemberEvidence, primary: ServerFacts | None, repair_command: str
 ) -> Iterator[Diagnosis]:
     """Yield a finding if a standby has received no WAL since it started, although the primary runs."""
-    why = never_streamed(member, primary)
-    if not why:
+    reason = never_streamed(member, primary)
+    if not reason:
         return
     yield Diagnosis(
         "cnpg-never-streamed",
         Severity.CRITICAL,
         f"{member.name} has not streamed since its server started: another restart would not help",
-        (why,),
-        heal or commands.logs(cluster, member.name),
+        (reason,),
+        repair_command or commands.logs(cluster, member.name),
         member.name,
     )
 
 
-def source_lost(cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment) -> Diagnosis:
+def source_lost(cluster: ClusterRef, facts: ClusterFacts, assessment: Assessment) -> Diagnosis:
     """Return the finding that a replica cluster's designated primary does not stream from its source.
 
     With a WAL archive this is only a warning: an archive without new WAL looks like an idle source.
     """
-    name = assessed.member
+    name = assessment.member
     effect = "only the WAL archive can feed it" if facts.source_archives else "its data grows stale"
     return Diagnosis(
         "cnpg-source-disconnected",
         Severity.WARNING if facts.source_archives else Severity.CRITICAL,
         f"{name} does not stream from {facts.source}, the source of this replica cluster: {effect}",
-        assessed.evidence,
+        assessment.evidence,
         commands.logs(cluster, name),
         name,
     )
@@ -132,20 +133,20 @@ def not_ready(cluster: ClusterRef, member: MemberEvidence, *, primary: bool) -> 
 
 
 def restart_in_vain(
-    cluster: ClusterRef, member: MemberEvidence, assessed: Assessment, patience: float
+    cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, patience: float
 ) -> Iterator[Diagnosis]:
     """Yield a finding if a new pod has not helped the member, and its log shows no known reason."""
-    useless = restart_useless(member, patience)
-    if not useless or not assessed.reason.startswith(useless):
+    reason = restart_useless(member, patience)
+    if not reason or not assessment.reason.startswith(reason):
         return
-    restarted = isinstance(member.pod, Known) and member.pod.value.restarts > 0
-    log = commands.logs(cluster, member.name, previous=restarted)
+    has_restarted = isinstance(member.pod, Known) and member.pod.value.restarts > 0
+    logs_command = commands.logs(cluster, member.name, previous=has_restarted)
     yield Diagnosis(
         "cnpg-restart-in-vain",
         Severity.CRITICAL,
         f"{member.name} does not become ready, and another restart would not help",
-        (useless, "a repair of this member reseeds it"),
-        f"{log}\n{commands.repair(cluster, assessed.ordinal)}",
+        (reason, "a repair of this member reseeds it"),
+        f"{logs_command}\n{commands.repair(cluster, assessment.ordinal)}",
         member.name,
     )
 
@@ -184,7 +185,7 @@ def slot_findings(
     facts: ClusterFacts | None,
     member: MemberEvidence,
     primary: ServerFacts | None,
-    heal: str,
+    repair_command: str,
 ) -> Iterator[Diagnosis]:
     """Yield a finding if the member's replication slot on the primary has lost its WAL or is inactive."""
     if primary is None:
@@ -194,12 +195,12 @@ def slot_findings(
     slot = slots_by_name.get(slot_name(member.name, prefix))
     if slot is None:
         return
-    remedy = heal or commands.triage(cluster, "--deep")
+    remedy = repair_command or commands.triage(cluster, "--deep")
     if slot.wal_status == "lost":
-        text = f"the replication slot of {member.name} no longer retains the WAL that it needs"
+        summary = f"the replication slot of {member.name} no longer retains the WAL that it needs"
         evidence = (f"slot {slot.name}: wal_status lost",)
-        yield Diagnosis("cnpg-slot-lost", Severity.WARNING, text, evidence, remedy, member.name)
+        yield Diagnosis("cnpg-slot-lost", Severity.WARNING, summary, evidence, remedy, member.name)
     elif not slot.active and slot.restart is not None and primary.current is not None:
-        text = f"replication slot {slot.name} is inactive and retains WAL on the primary"
+        summary = f"replication slot {slot.name} is inactive and retains WAL on the primary"
         evidence = (f"slot {slot.name}: inactive, {primary.current - slot.restart} bytes kept",)
-        yield Diagnosis("cnpg-slot-inactive", Severity.INFO, text, evidence, remedy, member.name)
+        yield Diagnosis("cnpg-slot-inactive", Severity.INFO, summary, evidence, remedy, member.name)

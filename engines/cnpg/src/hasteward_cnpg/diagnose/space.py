@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import ClusterRef, Diagnosis, ForcedRelief, Health, Known, Remediation, Severity, Unread
+from hasteward import (
+    Assessment,
+    ClusterRef,
+    Diagnosis,
+    ForcedRelief,
+    Health,
+    Known,
+    Remediation,
+    Severity,
+    Unread,
+)
 from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
 from hasteward_cnpg.analyse.authority import CONTAINED, accepting_writes, cluster_of, reference_of
 from hasteward_cnpg.analyse.space import blocking_replicas
@@ -14,7 +24,7 @@ from hasteward_cnpg.facts.names import claim_of, ordinal_of
 
 
 def more_space(cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence, field: str) -> str:
-    """The remedy for a volume that was measured and is short of space."""
+    """Return the commands that enlarge the member's volume `field`, or other advice if it cannot grow."""
     if field in member.fixed:
         return cannot_grow(cluster, claim_of(member.name, field))
     enlarge = commands.enlarge_stopped if field in member.full else commands.enlarge
@@ -36,22 +46,28 @@ def forced_relief(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     other doubt that the primary has the latest data.
     """
     primary = reference_of(evidence)
-    replicas = () if primary is None else blocking_replicas(evidence, analysis.standing, primary)
-    if primary is None or not replicas or not _are_only_doubt(evidence, analysis, replicas):
+    if primary is None:
         return None
-    lost = f"the WAL that {primary.name} keeps for {' and '.join(replicas)}, which must be cloned afterwards"
-    ways = f"give up {lost}: {commands.repair(cluster, ordinal_of(replicas[0]))} --force"
-    if larger := _enlarge_commands(cluster, evidence, primary):
-        # a size in the Cluster cannot be taken back, so it is set only if the claim accepts it
-        ways = f"either enlarge the volume, which gives up nothing: {' && '.join(larger)}\nor {ways}"
-    return ForcedRelief(primary.name, replicas, gives_up=lost, remedy=ways)
+    replicas = blocking_replicas(evidence, analysis.standing, primary)
+    if not replicas or not _are_only_doubt(evidence, analysis, replicas):
+        return None
+    loss = f"the WAL that {primary.name} keeps for {' and '.join(replicas)}, which must be cloned afterwards"
+    remedy = f"give up {loss}: {commands.repair(cluster, ordinal_of(replicas[0]))} --force"
+    enlarge_commands = _enlarge_commands(cluster, evidence, primary)
+    if enlarge_commands:
+        # a size in the Cluster cannot be taken back, so it is set only if the PVC accepts it
+        chained_commands = " && ".join(enlarge_commands)
+        remedy = f"either enlarge the volume, which gives up nothing: {chained_commands}\nor {remedy}"
+    return ForcedRelief(primary.name, replicas, gives_up=loss, remedy=remedy)
 
 
 def _are_only_doubt(evidence: Evidence, analysis: Analysis, replicas: tuple[str, ...]) -> bool:
     """Return whether the only doubt about the stopped primary is that `replicas` give no WAL position."""
     if accepting_writes(evidence) or _needs_helper(evidence):
         return False
-    if any(assessed.branch is not None and assessed.branch.commits for assessed in analysis.assessments):
+    if any(
+        assessment.branch is not None and assessment.branch.commits for assessment in analysis.assessments
+    ):
         return False
     return all(
         question.member in replicas and (question.illegible or question.kind is Uncertainty.MEMBER_DOWN)
@@ -68,10 +84,11 @@ def _needs_helper(evidence: Evidence) -> bool:
 
 def _enlarge_commands(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[str]:
     """Return the commands that enlarge the member's full volumes, except volumes that cannot grow."""
-    fields = (field for field in member.full if field not in member.fixed)
-    return "\n".join(
-        more_space(cluster, cluster_of(evidence), member, field) for field in fields
-    ).splitlines()
+    lines = []
+    for field in member.full:
+        if field not in member.fixed:
+            lines += more_space(cluster, cluster_of(evidence), member, field).splitlines()
+    return lines
 
 
 def disk_full(
@@ -81,41 +98,59 @@ def disk_full(
 
     A volume is full if less than one WAL segment fits on it, or if the log of a server that is down says so.
     """
-    assessed = analysis.assessment(member.name)
-    if Trouble.DISK_FULL not in member.troubles or assessed is None:
+    assessment = analysis.assessment(member.name)
+    if Trouble.DISK_FULL not in member.troubles or assessment is None:
         return
-    is_primary, standing = member is reference_of(evidence), analysis.standing.get(member.name)
     observations = [f"less than one WAL segment fits on the volume of spec.{field}" for field in member.full]
-    if standing is Standing.REFERENCE and isinstance(member.wal, Known):
-        observations.append(assessed.reason)
-    remedy = [more_space(cluster, cluster_of(evidence), member, field) for field in member.full]
-    is_stuck = assessed.health in {Health.DOWN, Health.NOT_STREAMING} and standing in CONTAINED
-    if not member.full:  # the log does not say which volume it was, nor whether it is still full
-        remedy = [commands.triage(cluster, "--deep")]
-    elif is_primary and (forced := forced_relief(cluster, evidence, analysis)):
-        remedy = [forced.remedy]
-    elif is_primary and isinstance(member.files, Known) and _needs_helper(evidence):
-        remedy = [commands.triage(cluster, "--deep"), *_enlarge_commands(cluster, evidence, member)]
-    elif assessed.remediation is Remediation.RELIEF:
-        remedy = [
-            commands.repair_for(cluster, analysis.authority, assessed),
-            *_enlarge_commands(cluster, evidence, member),
-        ]
-    elif is_stuck and _needs_clone(evidence, analysis, member):
-        remedy = [f"it cannot grow, so clone the member again: {commands.repair(cluster, assessed.ordinal)}"]
+    if analysis.standing.get(member.name) is Standing.REFERENCE and isinstance(member.wal, Known):
+        observations.append(assessment.reason)
+    if not observations:
+        observations.append(f"its log: {Trouble.DISK_FULL.value}")
+    remedies = _disk_full_remedies(cluster, evidence, analysis, member, assessment)
+    is_primary = member is reference_of(evidence)
     effect = "writes fail" if is_primary else "its server stops or will stop soon"
     yield Diagnosis(
         "cnpg-disk-full",
         Severity.CRITICAL,
         f"a volume of {member.name} is full: {effect}",
-        tuple(observations) or (f"its log: {Trouble.DISK_FULL.value}",),
-        "\n".join(filter(None, remedy)),
+        tuple(observations),
+        "\n".join(remedy for remedy in remedies if remedy),
         member.name,
     )
+
+
+def _disk_full_remedies(
+    cluster: ClusterRef,
+    evidence: Evidence,
+    analysis: Analysis,
+    member: MemberEvidence,
+    assessment: Assessment,
+) -> list[str]:
+    """Return the advice for a member with a full volume: triage deeply, free WAL, clone again, or enlarge.
+
+    An entry is "" if it stands for a repair that cannot be advised yet.
+    """
+    if not member.full:  # the log does not say which volume it was, nor whether it is still full
+        return [commands.triage(cluster, "--deep")]
+    is_primary = member is reference_of(evidence)
+    if is_primary:
+        relief = forced_relief(cluster, evidence, analysis)
+        if relief:
+            return [relief.remedy]
+        if isinstance(member.files, Known) and _needs_helper(evidence):
+            return [commands.triage(cluster, "--deep"), *_enlarge_commands(cluster, evidence, member)]
+    if assessment.remediation is Remediation.RELIEF:
+        repair_command = commands.repair_for(cluster, analysis.authority, assessment)
+        return [repair_command, *_enlarge_commands(cluster, evidence, member)]
+    is_stuck = assessment.health in {Health.DOWN, Health.NOT_STREAMING}
+    has_no_own_commits = analysis.standing.get(member.name) in CONTAINED
+    if is_stuck and has_no_own_commits and _needs_clone(evidence, analysis, member):
+        return [f"it cannot grow, so clone the member again: {commands.repair(cluster, assessment.ordinal)}"]
+    return [more_space(cluster, cluster_of(evidence), member, field) for field in member.full]
 
 
 def _needs_clone(evidence: Evidence, analysis: Analysis, replica: MemberEvidence) -> bool:
     """Return whether a full volume of the replica cannot grow, while the primary has space to spare."""
     primary = evidence.member(analysis.primary)
-    spare = primary is not None and bool(primary.volumes) and not primary.full
-    return spare and not replica.fixed.isdisjoint(replica.full)
+    primary_has_space = primary is not None and bool(primary.volumes) and not primary.full
+    return primary_has_space and any(field in replica.fixed for field in replica.full)
