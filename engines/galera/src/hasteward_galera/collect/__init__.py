@@ -94,13 +94,13 @@ _STALL_SECONDS = 5.0
 #: a server that does not start ends within this time, and its pod says so
 _RESTART_SECONDS = 3.0
 #: how long --deep waits for a moment in which nothing starts a server on the files
-_RESTLESS_SECONDS = 120.0
+_FILES_IN_USE_SECONDS = 120.0
 Rows = Mapping[str, Mapping[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
 class _Inventory:
-    """Pods and claims of the namespace, by name."""
+    """The pods and PVCs of the namespace, by name."""
 
     pods: Reading[Rows]
     claims: Reading[Rows]
@@ -121,31 +121,40 @@ def collect(
     facts: ClusterFacts | None = None,
     watch: Callable[[], None] = lambda: None,
 ) -> Evidence:
-    """Read the MariaDB, its StatefulSet, pods, claims and servers; with --deep also the files of stopped
-    members. `facts` is the MariaDB, if it was read just now. `watch` is called after the files are read.
+    """Read the MariaDB, its StatefulSet, pods, PVCs and servers; with --deep also stopped members' files.
 
-    Raises InvalidInput if the cluster does not exist.
+    A deep read is repeated if members were restarting meanwhile. `facts` is the MariaDB, if the caller has
+    just read it. `watch` is called after the files are read. Raises InvalidInput if the cluster does not
+    exist.
     """
     evidence = _collect_once(context, cluster, facts or read_cluster(context, cluster), watch)
     if context.depth < Depth.DEEP:
         return evidence
-    deadline = context.clock.monotonic() + _RESTLESS_SECONDS
+    deadline = context.clock.monotonic() + _FILES_IN_USE_SECONDS
     for tries in itertools.count(1):
-        names = [member.name for member in evidence.members if _was_restarting(member)]
-        # The back-off of a crash loop doubles, and behind our gate the operator's recovery Jobs end. While
-        # the operator starts the members of a recovered cluster, there is no time to wait for either.
-        is_serving = bool(components(evidence)) and work_of(evidence) is not Work.RECOVERING
-        can_wait = is_serving or is_shut(evidence)
-        files_in_use = any(_needs_stop(member) for member in evidence.members)
-        if not names or not can_wait:
+        restarting = [member.name for member in evidence.members if _was_restarting(member)]
+        if not restarting or not _can_wait_for_restarts(evidence):
             break
+        files_in_use = any(_needs_stop(member) for member in evidence.members)
         if tries >= _TRIES and (not files_in_use or context.clock.monotonic() > deadline):
             break
-        were = "were" if len(names) > 1 else "was"
-        context.reporter.emit(StepDone("triage", f"{listed(names)} {were} being restarted; reading again"))
+        verb = "were" if len(restarting) > 1 else "was"
+        context.reporter.emit(
+            StepDone("triage", f"{listed(restarting)} {verb} being restarted; reading again")
+        )
         context.clock.sleep(_RESTART_SECONDS)
         evidence = _collect_once(context, cluster, read_cluster(context, cluster), watch)
     return evidence
+
+
+def _can_wait_for_restarts(evidence: Evidence) -> bool:
+    """Return whether there is time to wait until the files of restarting members can be read.
+
+    Waiting helps, because the back-off of a crash loop doubles, and the operator's recovery Jobs end behind
+    our scheduling gate. But there is no time while the operator starts the members of a recovered cluster.
+    """
+    is_serving = bool(components(evidence)) and work_of(evidence) is not Work.RECOVERING
+    return is_serving or is_shut(evidence)
 
 
 def _needs_stop(member: MemberEvidence) -> bool:
@@ -155,10 +164,13 @@ def _needs_stop(member: MemberEvidence) -> bool:
 
 def _was_restarting(member: MemberEvidence) -> bool:
     """Return whether the member's server was started or stopped during the read."""
+    if _needs_stop(member):
+        return True
     if not isinstance(member.pod, Known) or member.pod.value.ready:
-        return _needs_stop(member)
-    ending = member.pod.value.restarts > 0 and _is_silent(member)
-    return _needs_stop(member) or ending or (member.stale_bootstrap and has_no_socket(member))
+        return False
+    if member.pod.value.restarts > 0 and _is_silent(member):
+        return True
+    return member.stale_bootstrap and has_no_socket(member)
 
 
 def _collect_once(
@@ -186,7 +198,7 @@ def _collect_once(
         _initial_evidence(context, cluster, facts, inventory, name)
         for name in _member_names(cluster, facts, inventory)
     )
-    if isinstance(secret, Forbidden) and _may_not_exec(context, cluster):
+    if isinstance(secret, Forbidden) and _is_exec_forbidden(context, cluster):
         members = tuple(replace(member, view_only=True) for member in members)
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
     evidence = _with_servers(context, cluster, evidence, secret)
@@ -197,21 +209,18 @@ def _collect_once(
     return with_space(context, cluster, evidence)
 
 
-def _may_not_exec(context: EngineContext, cluster: ClusterRef) -> bool:
+def _is_exec_forbidden(context: EngineContext, cluster: ClusterRef) -> bool:
     """Return whether exec into pods is known to be forbidden; False if the check itself fails."""
     allowed = attempt("our rights", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec"))
     return isinstance(allowed, Known) and not allowed.value
 
 
 def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
-    """The MariaDB object. Raises InvalidInput with the existing names if there is none."""
+    """Read and parse the MariaDB object. Raises InvalidInput if it is missing or cannot be parsed."""
     try:
         body = context.kubernetes.get(MARIADBS, cluster.namespace, cluster.name)
     except ApiNotFound as error:
-        try:
-            existing = ", ".join(name_of(row) for row in context.kubernetes.list(MARIADBS, cluster.namespace))
-        except HastewardError:
-            existing = ""
+        existing = ", ".join(_mariadb_names(context, cluster.namespace))
         raise InvalidInput(
             f"there is no MariaDB {cluster.namespace}/{cluster.name}",
             hint=f"existing: {existing}" if existing else f"kubectl get mariadbs -n {cluster.namespace}",
@@ -227,52 +236,66 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
         ) from error
 
 
+def _mariadb_names(context: EngineContext, namespace: str) -> list[str]:
+    """Return the names of the MariaDB objects in the namespace; none if they cannot be listed."""
+    try:
+        return [name_of(body) for body in context.kubernetes.list(MARIADBS, namespace)]
+    except HastewardError:
+        return []
+
+
 def _list_by_name(
-    context: EngineContext, cluster: ClusterRef, resource: Resource, what: str
+    context: EngineContext, cluster: ClusterRef, resource: Resource, plural: str
 ) -> Reading[Rows]:
+    """List all objects of one kind in the cluster's namespace, by name. Messages call them `plural`."""
     return attempt(
-        f"the list of {what}",
-        lambda: {name_of(row): row for row in context.kubernetes.list(resource, cluster.namespace)},
+        f"the list of {plural}",
+        lambda: {name_of(body): body for body in context.kubernetes.list(resource, cluster.namespace)},
     )
 
 
 def _member_names(cluster: ClusterRef, facts: ClusterFacts, inventory: _Inventory) -> list[str]:
     """Return the names of the declared members, then of members whose pod or PVC a scale-down has left."""
     prefix = f"{cluster.name}-"
-    names = [f"{prefix}{number}" for number in range(facts.replicas)]
-    extra = set[str]()
+    declared = [f"{prefix}{ordinal}" for ordinal in range(facts.replicas)]
+    candidates: set[str] = set()
     if isinstance(inventory.pods, Known):
-        extra |= {name for name, row in inventory.pods.value.items() if _runs_server(row)}
+        candidates.update(name for name, pod in inventory.pods.value.items() if _runs_server(pod))
     if isinstance(inventory.claims, Known):
-        extra |= {
-            name.removeprefix(claim_of(""))
-            for name in inventory.claims.value
-            if name.startswith(claim_of(""))
-        }
-    numbered = {name for name in extra if name.startswith(prefix) and name[len(prefix) :].isdigit()}
-    return names + sorted(numbered - set(names), key=lambda name: int(name[len(prefix) :]))
+        pvc_prefix = claim_of("")
+        for pvc_name in inventory.claims.value:
+            if pvc_name.startswith(pvc_prefix):
+                candidates.add(pvc_name.removeprefix(pvc_prefix))
+
+    leftovers = []
+    for name in candidates - set(declared):
+        if name.startswith(prefix) and name.removeprefix(prefix).isdigit():
+            leftovers.append(name)
+    leftovers.sort(key=lambda name: int(name.removeprefix(prefix)))
+    return declared + leftovers
 
 
-def _runs_server(body: Mapping[str, Any]) -> bool:
-    """Whether a pod runs a member's server; applications may have the same label."""
-    containers = mapping(body.get("spec")).get("containers") or ()
-    return any(row.get("name") == CONTAINER for row in containers)
+def _runs_server(pod: Mapping[str, Any]) -> bool:
+    """Return whether a pod has a MariaDB container. Labels cannot tell: applications may share them."""
+    containers = mapping(pod.get("spec")).get("containers") or ()
+    return any(container.get("name") == CONTAINER for container in containers)
 
 
 def _initial_evidence(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, inventory: _Inventory, name: str
 ) -> MemberEvidence:
     """Build a member's evidence from its pod, PVC and logs. Its server and files are read later."""
-    pod = _pod_facts(inventory, name)
-    stopping = isinstance(pod, Known) and pod.value.running and pod.value.terminating
-    unasked = Unread(f"{name}: its server {'is being stopped' if stopping else 'does not run'}")
-    gated_pod = _gated_pod(inventory, name)
+    pod = _pod_facts(inventory.pods, name)
+    is_stopping = isinstance(pod, Known) and pod.value.running and pod.value.terminating
+    server_state = "is being stopped" if is_stopping else "does not run"
+    not_queried = Unread(f"{name}: its server {server_state}")
+    gated_pod = _gated_pod_id(inventory.pods, name)
     member = MemberEvidence(
         name=name,
         ordinal=int(name.rpartition("-")[2]),
         pod=pod,
         claim=_pvc_facts(inventory, name),
-        server=pod if isinstance(pod, Unread) else unasked,
+        server=pod if isinstance(pod, Unread) else not_queried,
         files=Unread(f"{name}: its files were not read"),
         recovered=Unread("the position in InnoDB was not recovered"),
         volume=Unread("df was not run"),
@@ -286,45 +309,45 @@ def _initial_evidence(
 def read_pods(
     context: EngineContext, cluster: ClusterRef, names: Sequence[str]
 ) -> dict[str, Reading[PodFacts]]:
-    """The pods of these members now."""
+    """Read the current state of these members' pods, and return it by member name."""
     pods = _list_by_name(context, cluster, PODS, "pods")
-    return {name: _pod_facts(_Inventory(pods, pods), name) for name in names}
+    return {name: _pod_facts(pods, name) for name in names}
 
 
-def _gated_pod(inventory: _Inventory, name: str) -> str:
-    """Identify the member's pod if it waits at our scheduling gate; "" otherwise."""
-    rows = inventory.pods.value if isinstance(inventory.pods, Known) else {}
-    if name not in rows or not is_gated(mapping(rows[name].get("spec"))):
+def _gated_pod_id(pods: Reading[Rows], name: str) -> str:
+    """Return "UID/resourceVersion" of the member's pod if it waits at our scheduling gate; otherwise ""."""
+    if not isinstance(pods, Known) or name not in pods.value:
         return ""
-    metadata = rows[name]["metadata"]
+    pod = pods.value[name]
+    if not is_gated(mapping(pod.get("spec"))):
+        return ""
+    metadata = pod["metadata"]
     return f"{metadata.get('uid')}/{metadata.get('resourceVersion')}"
 
 
-def _pod_facts(inventory: _Inventory, name: str) -> Reading[PodFacts]:
+def _pod_facts(pods: Reading[Rows], name: str) -> Reading[PodFacts]:
     """Return the facts of a member's pod. A pod held by our scheduling gate counts as Absent."""
-    match inventory.pods:
-        case Known(rows):
-            if name not in rows:
-                return Absent(f"there is no pod {name}")
-            if _gated_pod(inventory, name):
-                return Absent(f"a scheduling gate keeps pod {name} from starting")
-            return attempt(f"pod {name}", lambda: parse_pod(rows[name]))
-        case Absent(why) | Unread(why):
-            return Unread(why)
+    if not isinstance(pods, Known):
+        return Unread(why_not(pods))
+    if name not in pods.value:
+        return Absent(f"there is no pod {name}")
+    if _gated_pod_id(pods, name):
+        return Absent(f"a scheduling gate keeps pod {name} from starting")
+    return attempt(f"pod {name}", lambda: parse_pod(pods.value[name]))
 
 
 def _pvc_facts(inventory: _Inventory, name: str) -> Reading[ClaimFacts]:
     """Return the facts of a member's PVC; Unread without the list of pods, which shows who uses the PVC."""
-    match inventory.claims, inventory.pods:
-        case Known(claims), Known(pods):
-            if claim_of(name) not in claims:
-                return Absent(f"there is no volume claim {claim_of(name)}")
-            body = claims[claim_of(name)]
-            return attempt(f"claim {claim_of(name)}", lambda: parse_claim(body, name, pods.values()))
-        case Known(), other:
-            return Unread(f"it is unknown which pods use the volume of {name} ({why_not(other)})")
-        case other, _:
-            return Unread(why_not(other))
+    if not isinstance(inventory.claims, Known):
+        return Unread(why_not(inventory.claims))
+    if not isinstance(inventory.pods, Known):
+        return Unread(f"it is unknown which pods use the volume of {name} ({why_not(inventory.pods)})")
+    pvc_name = claim_of(name)
+    if pvc_name not in inventory.claims.value:
+        return Absent(f"there is no volume claim {pvc_name}")
+    pvc = inventory.claims.value[pvc_name]
+    pods = inventory.pods.value.values()
+    return attempt(f"claim {pvc_name}", lambda: parse_claim(pvc, name, pods))
 
 
 # --- servers ----------------------------------------------------------------------------------------------
@@ -333,22 +356,24 @@ def _pvc_facts(inventory: _Inventory, name: str) -> Reading[ClaimFacts]:
 def _with_servers(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, secret: Reading[str]
 ) -> Evidence:
-    """Query every server; repeat if their component changed meanwhile.
+    """Add every server's answer to the evidence; query again if the membership changed meanwhile.
 
-    Servers that wait for a Primary component end after half a minute and are started again, and their pods
-    say so a little later. So if none is Primary, one whose container did not answer is queried again.
+    Servers that wait for a Primary component exit after half a minute and are restarted, and their pods
+    report that a little later. So the queries are also repeated for a while if no server is Primary and a
+    container did not answer.
     """
-    begun, tries = context.clock.monotonic(), 0
+    started_at = context.clock.monotonic()
+    tries = 0
     while True:
         tries += 1
         members = _query_members(context, cluster, evidence.members, secret)
-        evidence = replace(evidence, members=_with_new_pods(context, cluster, members))
+        evidence = replace(evidence, members=_with_reread_pods(context, cluster, members))
         if not _answers_agree(evidence):
-            enough = tries >= _TRIES
+            is_done = tries >= _TRIES
         else:
-            late = context.clock.monotonic() - begun > _ENDING_SECONDS
-            enough = late or not isinstance(secret, Known) or not _may_have_ended(evidence)
-        if enough:
+            is_timed_out = context.clock.monotonic() - started_at > _ENDING_SECONDS
+            is_done = is_timed_out or not isinstance(secret, Known) or not _may_have_ended(evidence)
+        if is_done:
             return evidence
         context.clock.sleep(1)
 
@@ -360,18 +385,20 @@ def _with_stalls(
 
     Pausing commits is normal under load, as long as the server makes progress.
     """
-    begun, stuck = context.clock.monotonic(), _throttling(evidence.members)
-    while stuck and context.clock.monotonic() - begun < _STALL_SECONDS:
+    started_at = context.clock.monotonic()
+    stuck = _throttling(evidence.members)
+    while stuck and context.clock.monotonic() - started_at < _STALL_SECONDS:
         context.clock.sleep(1)
         evidence = _with_servers(context, cluster, evidence, secret)
         stuck &= _throttling(evidence.members)
-    members = tuple(
-        replace(member, server=Known(replace(member.server.value, stalled=True), member.server.source))
-        if isinstance(member.server, Known) and (member.name, member.server.value.seqno) in stuck
-        else member
-        for member in evidence.members
-    )
-    return replace(evidence, members=members)
+    members = []
+    for member in evidence.members:
+        if isinstance(member.server, Known) and (member.name, member.server.value.seqno) in stuck:
+            stalled_server = replace(member.server.value, stalled=True)
+            members.append(replace(member, server=Known(stalled_server, member.server.source)))
+        else:
+            members.append(member)
+    return replace(evidence, members=tuple(members))
 
 
 def _throttling(members: tuple[MemberEvidence, ...]) -> set[tuple[str, int]]:
@@ -390,7 +417,10 @@ def _may_have_ended(evidence: Evidence) -> bool:
     Such a server may have just exited, which its pod reports only a little later.
     """
     silent = [member.name for member in evidence.members if _is_silent(member)]
-    return not components(evidence) and bool(set(silent) & set(unasked(evidence)))
+    if components(evidence):
+        return False
+    possible_writers = unasked(evidence)
+    return any(name in silent for name in possible_writers)
 
 
 def _is_silent(member: MemberEvidence) -> bool:
@@ -398,7 +428,7 @@ def _is_silent(member: MemberEvidence) -> bool:
     return member.alive and isinstance(member.server, Unread) and not isinstance(member.volume, Known)
 
 
-def _with_new_pods(
+def _with_reread_pods(
     context: EngineContext, cluster: ClusterRef, members: tuple[MemberEvidence, ...]
 ) -> tuple[MemberEvidence, ...]:
     """Read the pods of silent members again: their servers may have ended meanwhile."""
@@ -406,17 +436,15 @@ def _with_new_pods(
         return members
     pods = read_pods(context, cluster, [member.name for member in members])
     return tuple(
-        _with_new_pod(context, cluster, member, pods[member.name]) if _is_silent(member) else member
+        _with_reread_pod(context, cluster, member, pods[member.name]) if _is_silent(member) else member
         for member in members
     )
 
 
-def _with_new_pod(
+def _with_reread_pod(
     context: EngineContext, cluster: ClusterRef, member: MemberEvidence, pod: Reading[PodFacts]
 ) -> MemberEvidence:
-    """Mark the member's server as ended and read its logs, if the newly read `pod` shows that it has
-    ended.
-    """
+    """Mark the member's server as ended and read its logs, if the newly read `pod` no longer runs it."""
     if isinstance(pod, Unread) or (isinstance(pod, Known) and pod.value.alive):
         return member
     ended = replace(member, pod=pod, server=Unread(f"{member.name}: its server does not run"))
@@ -444,7 +472,10 @@ def _answers_agree(evidence: Evidence) -> bool:
 def _query_members(
     context: EngineContext, cluster: ClusterRef, members: tuple[MemberEvidence, ...], secret: Reading[str]
 ) -> tuple[MemberEvidence, ...]:
-    """Query all servers in parallel, so that the answers belong together and a slow one delays nobody."""
+    """Query the servers of all running members, and return the members with their answers.
+
+    The queries run in parallel, so that the answers describe one moment and a slow server delays no other.
+    """
     alive = [member.name for member in members if member.alive]
     answers = ask(context, cluster, alive, secret)
     return tuple(
@@ -462,12 +493,12 @@ def _with_answers(member: MemberEvidence, answers: Reading[Mapping[str, Answer]]
                 f"df in {member.name}",
                 lambda: parse_volume(parts["disk"], parts.get("data"), parts.get("faults")),
             )
-            stale = parts["bootstrap"].text.strip() == "there"
-            asked = replace(member, server=server, volume=volume, stale_bootstrap=stale)
-            if cannot_accept_writes(asked):  # the usual state of a server that waits or receives its data
-                text = f"{member.name}: its server accepts no connections yet ({NO_SOCKET})"
-                return replace(asked, server=Unread(text))
-            return asked
+            has_bootstrap_file = parts["bootstrap"].text.strip() == "there"
+            updated = replace(member, server=server, volume=volume, stale_bootstrap=has_bootstrap_file)
+            if cannot_accept_writes(updated):  # the usual state of a server that waits or receives its data
+                reason = f"{member.name}: its server accepts no connections yet ({NO_SOCKET})"
+                return replace(updated, server=Unread(reason))
+            return updated
         case Absent(why):
             return replace(member, server=Unread(why), volume=Unread(why))
         case Unread():
@@ -486,14 +517,15 @@ def ask(
     Without `argv`, the script reads Galera's status.
     """
     if not isinstance(secret, Known):
-        unread = Forbidden if isinstance(secret, Forbidden) else Unread
+        failure_type = Forbidden if isinstance(secret, Forbidden) else Unread
         return {
-            name: unread(f"the server of {name} could not be queried: {why_not(secret)}") for name in names
+            name: failure_type(f"the server of {name} could not be queried: {why_not(secret)}")
+            for name in names
         }
-    feed = option_file(secret.value) if secret.value else ""
+    client_options = option_file(secret.value) if secret.value else ""
     argv = argv or status_argv(DATA, CONFIG, measure=context.depth >= Depth.DEEP)
-    asked = [Question(pod_of(cluster, name), argv, feed) for name in names]
-    answers = zip(names, capture_each(short(context), asked), strict=True)
+    questions = [Question(pod_of(cluster, name), argv, client_options) for name in names]
+    answers = zip(names, capture_each(short(context), questions), strict=True)
     return {
         name: attempt(f"the server of {name}", partial(_split_output, name, answer))
         for name, answer in answers
@@ -513,12 +545,13 @@ def _split_output(member: str, answer: Captured | HastewardError) -> Mapping[str
 def read_servers(
     context: EngineContext, cluster: ClusterRef, members: Sequence[str], root_password: str
 ) -> dict[str, Reading[ServerFacts]]:
-    """Query some servers now, in parallel."""
+    """Query the Galera status of these members' servers in parallel, and return it by member name."""
     answers_by_member = ask(context, cluster, members, Known(root_password, "the Secret"))
     return {name: _server_facts(name, answers) for name, answers in answers_by_member.items()}
 
 
 def _server_facts(name: str, answers: Reading[Mapping[str, Answer]]) -> Reading[ServerFacts]:
+    """Parse the server's state from the status script's output. A failed reading is passed on."""
     if not isinstance(answers, Known):
         return answers
     return attempt(f"the server of {name}", lambda: parse_server(answers.value["status"]))
@@ -527,5 +560,5 @@ def _server_facts(name: str, answers: Reading[Mapping[str, Answer]]) -> Reading[
 def read_server(
     context: EngineContext, cluster: ClusterRef, member: str, root_password: str
 ) -> Reading[ServerFacts]:
-    """Query one server now."""
+    """Query the Galera status of one member's server."""
     return read_servers(context, cluster, [member], root_password)[member]

@@ -24,33 +24,43 @@ _LOG_LINES = 400
 
 def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
     """Add why the member's server has ended, from its container's logs or from a failing recovery Job."""
-    name, pod = member.name, member.pod
-    down = isinstance(pod, Known) and not pod.value.alive
-    restarted = isinstance(pod, Known) and pod.value.restarts > 0 and not pod.value.ready
-    previous = _log_tail(context, cluster, name, previous=True) if down or restarted else ""
-    last = (_log_tail(context, cluster, name, previous=False) if down else "") or previous
+    pod = member.pod
+    is_down = isinstance(pod, Known) and not pod.value.alive
+    is_restarting = isinstance(pod, Known) and pod.value.restarts > 0 and not pod.value.ready
+    previous_log = ""
+    if is_down or is_restarting:
+        previous_log = _log_tail(context, cluster, member.name, previous=True)
+    latest_log = previous_log
+    if is_down:
+        latest_log = _log_tail(context, cluster, member.name, previous=False) or previous_log
     if member.job is not None and member.job.fails:
-        last = _log_tail(context, cluster, member.job.name, previous=member.job.pod.running) or last
+        job_log = _log_tail(context, cluster, member.job.name, previous=member.job.pod.running)
+        latest_log = job_log or latest_log
     return replace(
         member,
-        stale_bootstrap=down and refused_to_bootstrap(last),
-        disk_full=disk_full(last) or disk_full(previous),
-        refused_bytes=max(refused_bytes(last), refused_bytes(previous)),
-        transfer_failed=ended_in_transfer(last),
-        found_nobody=found_nobody(last if decisive_line(last) else previous),
-        cause=decisive_line(last) or decisive_line(previous),
-        logs_damage=reports_damage(last),
+        stale_bootstrap=is_down and refused_to_bootstrap(latest_log),
+        disk_full=disk_full(latest_log) or disk_full(previous_log),
+        refused_bytes=max(refused_bytes(latest_log), refused_bytes(previous_log)),
+        transfer_failed=ended_in_transfer(latest_log),
+        found_nobody=found_nobody(latest_log if decisive_line(latest_log) else previous_log),
+        cause=decisive_line(latest_log) or decisive_line(previous_log),
+        logs_damage=reports_damage(latest_log),
     )
 
 
 def with_space(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Where space is short, add whether a write has failed, and whether the claim can grow."""
-    members = (replace(member, too_small=is_too_small(member, evidence)) for member in evidence.members)
-    return replace(evidence, members=tuple(_with_space(context, cluster, member) for member in members))
+    """Mark the members whose volume is too small, and add details about all that are low on space."""
+    members = []
+    for member in evidence.members:
+        marked = replace(member, too_small=is_too_small(member, evidence))
+        members.append(_with_low_space_details(context, cluster, marked))
+    return replace(evidence, members=tuple(members))
 
 
-def _with_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
-    """If the member is low on space, add whether its log reports a full disk and whether its PVC can grow."""
+def _with_low_space_details(
+    context: EngineContext, cluster: ClusterRef, member: MemberEvidence
+) -> MemberEvidence:
+    """Add to a member that is low on space whether it logs a full disk and whether its PVC can grow."""
     if not is_short(member):
         return member
     if member.alive:
@@ -58,9 +68,8 @@ def _with_space(context: EngineContext, cluster: ClusterRef, member: MemberEvide
         if disk_full(log):
             member = replace(member, disk_full=True, cause=decisive_line(log))
     if isinstance(member.claim, Known) and member.claim.value.storage_class:
-        claim = replace(
-            member.claim.value, grows=_allows_expansion(context, member.claim.value.storage_class)
-        )
+        can_grow = _allows_expansion(context, member.claim.value.storage_class)
+        claim = replace(member.claim.value, grows=can_grow)
         member = replace(member, claim=Known(claim, member.claim.source))
     return member
 
@@ -79,7 +88,7 @@ def _allows_expansion(context: EngineContext, storage_class: str) -> bool | None
 
 
 def _log_tail(context: EngineContext, cluster: ClusterRef, name: str, *, previous: bool) -> str:
-    """The end of a container's log; "" if it cannot be read."""
+    """Return the end of the log of a pod's current or `previous` container; "" if it cannot be read."""
     try:
         return context.kubernetes.log(pod_of(cluster, name), previous=previous, lines=_LOG_LINES)
     except HastewardError:

@@ -31,17 +31,17 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
     """
     facts = read_cluster(context, cluster)
     secret = password(context, cluster, facts)
-    login = _check_password_readable(cluster, facts, secret)
+    password_check = _check_password_readable(cluster, facts, secret)
     if not facts.galera:
         primary = named_primary(cluster, facts)
-        programs = check_programs(context, pod_of(cluster, primary), *_PROGRAMS)
-        return login, programs, *_check_restore_login(context, cluster, [primary], secret)
+        programs_check = check_programs(context, pod_of(cluster, primary), *_PROGRAMS)
+        return password_check, programs_check, *_check_restore_login(context, cluster, [primary], secret)
     evidence = collect(context, cluster)
     running = [member.name for member in evidence.members if member.alive]
     return (
         operator(cluster, evidence),
         volumes(cluster, evidence),
-        login,
+        password_check,
         _check_client_programs(context, cluster, evidence),
         *_check_restore_login(context, cluster, running, secret),
     )
@@ -50,7 +50,11 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
 def _check_restore_login(
     context: EngineContext, cluster: ClusterRef, members: list[str], secret: Reading[str]
 ) -> list[Check]:
-    """Log in as a restore does, on the first of `members` that lets root in."""
+    """Log in as root, as a restore does, and run the restore checks on the first member that allows it.
+
+    If every login fails, a denied password is a problem, and any other failure skips the check. There are no
+    checks without a password or without members.
+    """
     if not isinstance(secret, Known):
         return []
     failures = []
@@ -61,16 +65,19 @@ def _check_restore_login(
             failures.append(error)
         else:
             return mysql.restore_checks(context, server, grouped=True)
-    if denied := [error for error in failures if "Access denied" in error.message]:
+    if not failures:
+        return []
+    denied = [error for error in failures if "Access denied" in error.message]
+    if denied:
         remedy = "make root's password in the server and in its Secret the same"
         return [Check("restore", f"root cannot log in: {denied[0].message}", Verdict.PROBLEM, remedy)]
-    return [Check("restore", error.message, Verdict.SKIPPED) for error in failures[:1]]
+    return [Check("restore", failures[0].message, Verdict.SKIPPED)]
 
 
 def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_password: Reading[str]) -> Check:
     if isinstance(root_password, Known):
         return Check("login", f"root's password is readable ({root_password.source})")
-    secret_name = facts.secret[0]
+    secret_name, _key = facts.secret
     remedy = f"kubectl auth can-i get secret/{secret_name} -n {cluster.namespace}"
     return Check(
         "login", f"root's password cannot be read: {why_not(root_password)}", Verdict.PROBLEM, remedy
@@ -78,6 +85,7 @@ def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_pass
 
 
 def _check_client_programs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Check:
+    """Check that the container of the first running member has the SQL client and the dump program."""
     running = [member.name for member in evidence.members if member.alive]
     if not running:
         return Check("programs", "no server runs, so no container was checked", Verdict.SKIPPED)

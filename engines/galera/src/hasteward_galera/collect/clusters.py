@@ -19,17 +19,17 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
 
 def _to_found_cluster(body: Json) -> FoundCluster:
     """Convert a MariaDB object to a list entry, noting whether it can be triaged and has failover off."""
-    several = is_galera(body) or is_replicated(body)
+    can_be_triaged = is_galera(body) or is_replicated(body)
     is_suspended = bool(mapping(body.get("spec")).get("suspend"))
     return replace(
         FoundCluster.of("galera", MARIADBS, body),
-        untriaged="" if several else SINGLE_SERVER,
+        untriaged="" if can_be_triaged else SINGLE_SERVER,
         untriaged_without_exec=is_replicated(body),
         failover_off=is_suspended and SUSPENDED_BY in mapping(body["metadata"].get("annotations")),
     )
 
 
 def member_pods(context: EngineContext, cluster: ClusterRef) -> Sequence[Json]:
-    """The pods of a MariaDB; none if it does not exist."""
+    """Return the pods of a MariaDB; none if it does not exist."""
     selector = f"app.kubernetes.io/instance={cluster.name},app.kubernetes.io/name=mariadb"
     return context.kubernetes.list(PODS, cluster.namespace, labels=selector)

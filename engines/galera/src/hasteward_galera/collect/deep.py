@@ -20,6 +20,7 @@ from hasteward import (
     Depth,
     EngineContext,
     HastewardError,
+    Json,
     Known,
     PodRef,
     Question,
@@ -58,18 +59,19 @@ def deepen(
     Where servers wait for a Primary component, the kubelet starts them again and again. Then no files are
     read: that takes longer than a server stays down, and the waiting servers could not be read anyway.
     """
-    readings = FencedReadings(context, cluster, evidence)
+    cache = FencedReadings(context, cluster, evidence)
     members: dict[str, MemberEvidence] = {}
-    wanted = []
+    members_to_read = []
     for member in evidence.members:
-        settled = _without_reading(context, evidence, member) or readings.recall(member)
-        members[member.name] = settled or member
-        if settled is None:
-            wanted.append(member)
-    for member in _read_members(context, cluster, evidence.cluster, wanted):
-        readings.keep(member)
-        measured = members[member.name].volume
-        members[member.name] = replace(member, volume=measured) if isinstance(measured, Known) else member
+        without_helper = _without_reading(context, evidence, member) or cache.recall(member)
+        members[member.name] = without_helper or member
+        if without_helper is None:
+            members_to_read.append(member)
+    for member in _read_members(context, cluster, evidence.cluster, members_to_read):
+        cache.keep(member)
+        # Disk usage that was measured in the member's own container takes precedence.
+        own_usage = members[member.name].volume
+        members[member.name] = replace(member, volume=own_usage) if isinstance(own_usage, Known) else member
     watch()
     return replace(evidence, members=tuple(members.values()))
 
@@ -79,9 +81,9 @@ def _without_reading(
 ) -> MemberEvidence | None:
     """Return the member's evidence if its files need not or cannot be read; None if they are to be read."""
     # After its Jobs the operator scales up, and all that was read until then would have to be read again.
-    jobs_run = any(other.job and not other.job.pod.restarts for other in evidence.members)
-    restless = servers_keep_starting(evidence) or (jobs_run and not components(evidence))
-    if restless and server_of(member) is None and not isinstance(member.pod, Unread):
+    recovery_jobs_run = any(other.job and not other.job.pod.restarts for other in evidence.members)
+    servers_may_start = servers_keep_starting(evidence) or (recovery_jobs_run and not components(evidence))
+    if servers_may_start and server_of(member) is None and not isinstance(member.pod, Unread):
         return _with_unread_files(member, BY_STOP)
     match member.pod, member.claim:
         case Known(pod), _ if pod.alive and not hangs(member):
@@ -107,9 +109,10 @@ def _why_unreadable(
     pod: Reading[PodFacts],
     claim: ClaimFacts,
 ) -> str:
-    """Why the files cannot be read; "" if they can."""
-    if others := [name for name in claim.users if claim.job is None or name != claim.job.name]:
-        return f"its volume is in use by {', '.join(others)}"
+    """Return why a helper pod cannot read a stopped member's files now; "" if it can."""
+    other_pods = [name for name in claim.users if claim.job is None or name != claim.job.name]
+    if other_pods:
+        return f"its volume is in use by {', '.join(other_pods)}"
     if claim.job is not None and not claim.job.fails:
         return f"its volume is in use by {claim.job.name}; {BY_STOP}"
     if isinstance(pod, Known) and pod.value.terminating:
@@ -118,7 +121,9 @@ def _why_unreadable(
         return f"its volume claim is {claim.phase}"
     if context.depth < Depth.DEEP:
         return BY_HELPER
-    return "" if facts.image else "the MariaDB has no image for a helper pod"
+    if not facts.image:
+        return "the MariaDB has no image for a helper pod"
+    return ""
 
 
 def _read_members(
@@ -129,9 +134,11 @@ def _read_members(
     A reading is discarded if the users of the volume changed meanwhile, because a server may have written to
     it.
     """
-    users = {member.name: _volume_users(context, cluster, member) for member in members}
+    users_before = {member.name: _volume_users(context, cluster, member) for member in members}
     helpers = [reader(cluster, facts, member, context.run.id) for member in members]
-    results, mounted, postponed = [], [], []
+    results = []
+    mounted = []
+    postponed = []
     with helper_pods(context, cluster.namespace, helpers) as pods:
         for member, pod in zip(members, pods, strict=True):
             if isinstance(pod, PodRef):
@@ -140,9 +147,9 @@ def _read_members(
                 postponed.append(member)
             else:
                 results.append(_with_read_error(member, pod))
-        read = _read(context, facts, mounted)
-    for member in read:
-        if _volume_users(context, cluster, member) == users[member.name]:
+        read_members = _read_in_helper_pods(context, facts, mounted)
+    for member in read_members:
+        if _volume_users(context, cluster, member) == users_before[member.name]:
             results.append(member)
         else:
             unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
@@ -160,40 +167,53 @@ def _with_read_error(member: MemberEvidence, error: Exception) -> MemberEvidence
 def _volume_users(context: EngineContext, cluster: ClusterRef, owner: MemberEvidence) -> object:
     """Return a snapshot of the pods that use a member's volume, to compare before and after a read.
 
-    It includes restart counts. Gated pods, hasteward's own pods and the member's failing recovery Job are
-    left out.
+    It includes restart counts, so that it reveals a server that has run in between. In the member's own pod,
+    only the server's container counts.
     """
     try:
         pods = context.kubernetes.list(PODS, cluster.namespace)
     except HastewardError:
         return object()  # unequal to everything, so the result counts as unproven
-    member, job_pod = owner.name, owner.job.name if owner.job is not None else ""
     users: list[object] = []
-    for body in pods:
-        labels = mapping(body["metadata"].get("labels"))
-        if claim_of(member) not in mounts(body) and body["metadata"]["name"] != member:
+    for pod in pods:
+        if not _is_volume_user(pod, owner):
             continue
-        if is_gated(mapping(body.get("spec"))):
-            continue
-        if labels.get("app.kubernetes.io/managed-by") == "hasteward" or body["metadata"]["name"] == job_pod:
-            continue
-        rows = mapping(body.get("status")).get("containerStatuses") or ()
+        metadata = pod["metadata"]
+        containers = mapping(pod.get("status")).get("containerStatuses") or ()
+        if metadata["name"] == owner.name:
+            containers = [container for container in containers if container.get("name") == CONTAINER]
         states = [
-            (row.get("restartCount"), "running" in mapping(row.get("state")))
-            for row in rows
-            if row.get("name") == CONTAINER or body["metadata"]["name"] != member
+            (container.get("restartCount"), "running" in mapping(container.get("state")))
+            for container in containers
         ]
-        users.append((body["metadata"]["name"], body["metadata"].get("uid"), states))
+        users.append((metadata["name"], metadata.get("uid"), states))
     return users
 
 
-def _read(
+def _is_volume_user(pod: Json, owner: MemberEvidence) -> bool:
+    """Return whether the pod is the member's own or mounts its PVC, and so could change its data.
+
+    Gated pods, hasteward's own pods and the member's failing recovery Job do not count.
+    """
+    pod_name = pod["metadata"]["name"]
+    if claim_of(owner.name) not in mounts(pod) and pod_name != owner.name:
+        return False
+    if is_gated(mapping(pod.get("spec"))):
+        return False
+    labels = mapping(pod["metadata"].get("labels"))
+    if labels.get("app.kubernetes.io/managed-by") == "hasteward":
+        return False
+    return owner.job is None or pod_name != owner.job.name
+
+
+def _read_in_helper_pods(
     context: EngineContext, facts: ClusterFacts, mounted: list[tuple[MemberEvidence, PodRef]]
 ) -> list[MemberEvidence]:
-    """Read the files, and then the positions, in the helper pods of these members."""
-    data = data_folder(facts)
-    results, with_data = [], []
-    outputs = capture_each(context, [Question(pod, files_argv(MOUNT, data)) for _, pod in mounted])
+    """Read each member's files in its helper pod, then recover the position of each member that has data."""
+    data_directory = data_folder(facts)
+    results = []
+    with_data = []
+    outputs = capture_each(context, [Question(pod, files_argv(MOUNT, data_directory)) for _, pod in mounted])
     for (member, pod), output in zip(mounted, outputs, strict=True):
         try:
             answers = _split_output(pod, output)
@@ -204,8 +224,11 @@ def _read(
             with_data.append((_with_files(member, answers), pod))
         else:
             results.append(_with_files(member, answers))
-    positions = _recover_each(context, {member.name: pod for member, pod in with_data}, data, facts.library)
-    return results + [replace(member, recovered=positions[member.name]) for member, _ in with_data]
+    pods_with_data = {member.name: pod for member, pod in with_data}
+    positions = _recover_each(context, pods_with_data, data_directory, facts.library)
+    for member, _pod in with_data:
+        results.append(replace(member, recovered=positions[member.name]))
+    return results
 
 
 def _with_files(member: MemberEvidence, answers: Mapping[str, Answer]) -> MemberEvidence:
@@ -224,15 +247,18 @@ def _with_files(member: MemberEvidence, answers: Mapping[str, Answer]) -> Member
 
 
 def recover(context: EngineContext, pod: PodRef, member: str, data: str, library: str) -> Reading[Recovered]:
-    """The position of a stopped member, from a copy of its files in a helper pod."""
+    """Return a stopped member's position, by running wsrep-recover on a copy of its files in a helper pod.
+
+    `data` is the data directory in that pod, and `library` is the Galera provider library.
+    """
     return _recover_each(context, {member: pod}, data, library)[member]
 
 
 def _recover_each(
-    context: EngineContext, pods: Mapping[str, PodRef], data: str, library: str
+    context: EngineContext, pods: Mapping[str, PodRef], data_directory: str, library: str
 ) -> dict[str, Reading[Recovered]]:
     """Run wsrep-recover on a copy of the files in each helper pod, and return the positions by member."""
-    argv = recover_argv(data, SCRATCH, RECOVERY_KIB, library)
+    argv = recover_argv(data_directory, SCRATCH, RECOVERY_KIB, library)
     outputs = capture_each(context, [Question(pod, argv) for pod in pods.values()])
     return {
         name: _parse_recovery_output(name, pods[name], output)
@@ -241,10 +267,13 @@ def _recover_each(
 
 
 def _parse_recovery_output(member: str, pod: PodRef, output: Captured | HastewardError) -> Reading[Recovered]:
+    """Parse the position that wsrep-recover printed; Absent if there is none, Unread if the run failed."""
     parsed = attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_split_output(pod, output)))
     if not isinstance(parsed, Known):
         return parsed
-    return parsed.value if isinstance(parsed.value, Absent) else Known(parsed.value, parsed.source)
+    if isinstance(parsed.value, Absent):
+        return parsed.value
+    return Known(parsed.value, parsed.source)
 
 
 def _split_output(pod: PodRef, output: Captured | HastewardError) -> Mapping[str, Answer]:

@@ -18,13 +18,14 @@ from hasteward_galera.resources import CONFIG, DATA
 def collect_events(
     context: EngineContext, facts: ClusterFacts, report: TriageReport
 ) -> dict[str, ServerEvents] | None:
-    """Return the events by member, or None if any member was not read: an event may run there.
+    """Return the scheduled events by member, or None if any member was not read: an event may run there.
 
-    Nothing is asked of a cluster with graver faults or without events, so that its triage takes no longer.
+    A cluster with more serious faults or without events is not queried, so that its triage takes no longer.
+    The result is None then, too.
     """
-    members = report.assessments[: facts.replicas]
-    all_serve = all(member.health in {Health.HEALTHY, Health.LAGGING} for member in members)
-    names = [member.member for member in members]
+    assessments = report.assessments[: facts.replicas]
+    all_serve = all(assessment.health in {Health.HEALTHY, Health.LAGGING} for assessment in assessments)
+    names = [assessment.member for assessment in assessments]
     has_primary = any(primary in names for primary in report.primaries)
     if not all_serve or not has_primary:
         return None
@@ -32,21 +33,22 @@ def collect_events(
         return None
     secret = password(context, report.cluster, facts)
     answers = ask(context, report.cluster, names, secret, query_argv(DATA, CONFIG, EVENTS_QUERY))
-    servers = {}
+    events_by_member = {}
     for name, answer in answers.items():
         if not isinstance(answer, Known):
             return None
-        events = attempt(f"the events of {name}", partial(_parse, answer.value))
+        events = attempt(f"the events of {name}", partial(_parse_events_output, answer.value))
         if not isinstance(events, Known):
             return None
-        servers[name] = events.value
-    return servers
+        events_by_member[name] = events.value
+    return events_by_member
 
 
 def _has_events(report: TriageReport) -> bool:
+    """Return whether any server that answered the triage has scheduled events."""
     servers = [server_of(member) for member in report.evidence_as(Evidence).members]
     return any(server.has_events for server in servers if server is not None)
 
 
-def _parse(parts: Mapping[str, Answer]) -> ServerEvents:
+def _parse_events_output(parts: Mapping[str, Answer]) -> ServerEvents:
     return parse_events(parts["status"])

@@ -9,24 +9,27 @@ from hasteward import ClusterRef, EngineContext, Known, Unread
 from hasteward_galera.analyse.hazard import is_shut
 from hasteward_galera.evidence import Evidence, MemberEvidence
 
-_KEY = "fenced readings"
+_MEMO_KEY = "fenced readings"
 _Readings = dict[tuple[object, ...], MemberEvidence]
 
 
 def forget_readings(context: EngineContext, cluster: ClusterRef) -> None:
     """Have the next deep triage of this run read all volumes again."""
-    context.memo.pop((cluster, _KEY), None)
+    context.memo.pop((cluster, _MEMO_KEY), None)
 
 
 class FencedReadings:
-    """The readings of this run that were made behind the scheduling gate, and still hold for `evidence`."""
+    """A cache of the files that this run has read while the scheduling gate kept all servers from starting.
+
+    The cache is emptied unless `evidence` shows that the gate is still in place.
+    """
 
     def __init__(self, context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> None:
         self._readings: _Readings = {}
         self._generation = ""
         stateful_set = evidence.stateful_set
         if is_shut(evidence) and isinstance(stateful_set, Known) and stateful_set.value.gated:
-            self._readings = cast("_Readings", context.memo.setdefault((cluster, _KEY), {}))
+            self._readings = cast("_Readings", context.memo.setdefault((cluster, _MEMO_KEY), {}))
             self._generation = stateful_set.value.generation
         else:
             forget_readings(context, cluster)
@@ -34,17 +37,20 @@ class FencedReadings:
     def keep(self, member: MemberEvidence) -> None:
         """Remember the member's files and position, unless a read has failed."""
         if not isinstance(member.files, Unread) and not isinstance(member.recovered, Unread):
-            self._readings[self._fence_of(member)] = member
+            self._readings[self._cache_key(member)] = member
 
     def recall(self, member: MemberEvidence) -> MemberEvidence | None:
         """Return the member with the files that were read before; None if they have to be read."""
-        before = self._readings.get(self._fence_of(member))
-        if before is None:
+        cached = self._readings.get(self._cache_key(member))
+        if cached is None:
             return None
-        return replace(member, files=before.files, recovered=before.recovered, volume=before.volume)
+        return replace(member, files=cached.files, recovered=cached.recovered, volume=cached.volume)
 
-    def _fence_of(self, member: MemberEvidence) -> tuple[object, ...]:
-        """Return a value that would have changed if the member had got a pod without the gate."""
+    def _cache_key(self, member: MemberEvidence) -> tuple[object, ...]:
+        """Return the member's cache key, which changes if the member gets a pod without the scheduling gate.
+
+        Such a pod could have changed the files, so an older reading must not be found any more.
+        """
         claim = member.claim.value if isinstance(member.claim, Known) else None
         volume = (claim.uid, claim.capacity, claim.users) if claim is not None else None
         return (member.name, self._generation, member.gated_pod, volume)

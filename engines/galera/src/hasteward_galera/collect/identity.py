@@ -19,7 +19,7 @@ from hasteward_sql.mysql.identity import holds_data
 
 OBJECT = "mariadb-uid"
 HISTORY = "galera-uuid"
-_STATUS = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'"
+_CLUSTER_UUID_SQL = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'"
 
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
@@ -30,16 +30,17 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
     facts = read_cluster(context, cluster)
     uid = context.kubernetes.get(MARIADBS, cluster.namespace, cluster.name)["metadata"].get("uid")
     object_identifiers = {OBJECT: str(uid)} if uid else {}
-    members = [f"{cluster.name}-{number}" for number in range(facts.replicas)]
-    reasons = []
-    for member in dict.fromkeys((facts.primary or members[0], *members)):
+    members = [f"{cluster.name}-{ordinal}" for ordinal in range(facts.replicas)]
+    failures = []
+    primary = facts.primary or members[0]
+    primary_first = dict.fromkeys((primary, *members))
+    for member in primary_first:
         try:
-            return _identity_from(
-                short(context), cluster, member, require_password(context, cluster, facts), object_identifiers
-            )
+            root_password = require_password(context, cluster, facts)
+            return _identity_from(short(context), cluster, member, root_password, object_identifiers)
         except HastewardError as error:
-            reasons.append(f"{member}: {error.message}")
-    return Identity(object_identifiers, Unread("; ".join(reasons)))
+            failures.append(f"{member}: {error.message}")
+    return Identity(object_identifiers, Unread("; ".join(failures)))
 
 
 def _identity_from(
@@ -51,8 +52,9 @@ def _identity_from(
 ) -> Identity:
     """Ask one member for Galera's cluster UUID and whether it holds data, and return the identity."""
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=root_password)
-    history = server.plain(context, _STATUS).strip().partition("\t")[2]
+    status_row = server.plain(context, _CLUSTER_UUID_SQL).strip()
+    _variable, _, cluster_uuid = status_row.partition("\t")
     identifiers = dict(object_identifiers)
-    if history and history != ZERO:
-        identifiers[HISTORY] = history
+    if cluster_uuid and cluster_uuid != ZERO:
+        identifiers[HISTORY] = cluster_uuid
     return Identity(identifiers, attempt(f"the tables of {member}", lambda: holds_data(context, server)))

@@ -28,33 +28,41 @@ _LOG_LINES = 2000
 
 
 def with_last_stops(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Add `last_stop` to the members of a cluster that is down, or that the operator is recovering."""
+    """Add how each member's server last stopped, if the cluster is down or the operator is recovering it."""
     facts = evidence.cluster
     if components(evidence) and not facts.chosen_pod:
         return evidence
     members = []
     for member in evidence.members:
-        is_wanted = server_of(member) is None or member.name == facts.chosen_pod
-        members.append(replace(member, last_stop=_read_logs(context, cluster, member) if is_wanted else None))
+        last_stop = None
+        if server_of(member) is None or member.name == facts.chosen_pod:
+            last_stop = _last_stop_from_logs(context, cluster, member)
+        members.append(replace(member, last_stop=last_stop))
     stops = _read_waiting_files(context, cluster, members)
     members = [replace(member, last_stop=stops.get(member.name, member.last_stop)) for member in members]
     return replace(evidence, members=tuple(members))
 
 
 def with_proven_last(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Add the member that this run has proven to have stopped last. The proof ends with the outage."""
-    key = (cluster, "proven last")
-    proven_last = str(context.memo.pop(key, ""))
+    """Add the name of the member that an earlier read of this run has proven to have stopped last.
+
+    A proof that holds now is remembered for the next read. It is forgotten once the outage is over.
+    """
+    memo_key = (cluster, "proven last")
+    proven_last = str(context.memo.pop(memo_key, ""))
     if components(evidence) and not evidence.cluster.latched:
         return evidence
     evidence = replace(evidence, proven_last=proven_last)
     flagged = flagged_member(evidence)
     if flagged is not None and stopped_last(evidence, flagged) is Proof.PROVEN:
-        context.memo[key] = flagged.name
+        context.memo[memo_key] = flagged.name
     return evidence
 
 
-def _read_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> LastStop | None:
+def _last_stop_from_logs(
+    context: EngineContext, cluster: ClusterRef, member: MemberEvidence
+) -> LastStop | None:
+    """Return what the member's logs say about its server's last stop; None if they tell nothing."""
     if not isinstance(member.pod, Known):
         return None
     pod = pod_of(cluster, member.name)
@@ -72,11 +80,14 @@ def _read_logs(context: EngineContext, cluster: ClusterRef, member: MemberEviden
 def _read_waiting_files(
     context: EngineContext, cluster: ClusterRef, members: list[MemberEvidence]
 ) -> dict[str, LastStop]:
-    """Complete the stops of the members whose containers run, and return them by name."""
+    """Read the files of the members that wait for a Primary component, in their running containers.
+
+    Returns each such member's `last_stop`, completed with what its files say, by member name.
+    """
     stops = {}
     for member in members:
-        runs = isinstance(member.pod, Known) and member.pod.value.running
-        if member.last_stop is not None and member.only_waits and runs and not member.view_only:
+        is_running = isinstance(member.pod, Known) and member.pod.value.running
+        if member.last_stop is not None and member.only_waits and is_running and not member.view_only:
             stops[member.name] = member.last_stop
     questions = [Question(pod_of(cluster, name), script(WAITING_FILES, DATA)) for name in stops]
     for name, answer in zip(stops, capture_each(short(context), questions), strict=True):

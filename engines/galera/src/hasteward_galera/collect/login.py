@@ -31,13 +31,14 @@ def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -
     if key not in data:
         return Unread(f"secret {name} has no key {key}")
     try:
-        return Known(base64.b64decode(data[key], validate=True).decode().rstrip("\n"), f"secret {name}")
+        decoded = base64.b64decode(data[key], validate=True).decode()
+        return Known(decoded.rstrip("\n"), f"secret {name}")
     except (binascii.Error, UnicodeDecodeError):
         return Unread(f"key {key} of secret {name} is not text")
 
 
 def require_password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> str:
-    """The password. Raises DependencyError if it cannot be read."""
+    """Return root's password. Raises DependencyError if it cannot be read."""
     match password(context, cluster, facts):
         case Known(root_password):
             return root_password
