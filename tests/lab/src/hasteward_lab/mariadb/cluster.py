@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 Say = Callable[[str], None]
 
-_PATIENCE = 90.0
+_CREATE_TIMEOUT = 90.0
 #: host programs that the database image lacks
 _NOT_IN_IMAGE = ("jq", "zstd", "kubectl")
 
@@ -50,23 +50,29 @@ class MariaDBCluster:
         self._store = store
         self._kubelet = kubelet
         self._names = Names(lab.cluster, lab.namespace)
-        behaves = level(lab.level)
+        operator_level = level(lab.level)
         self._image = f"docker-registry1.mariadb.com/library/mariadb:{version()}"
         kubelet.add_image(picture(self._image))
-        kubelet.add_program(OPERATOR_IMAGE.format(behaves.version), self._native)
-        self._init, self._agent = Init(store, volumes), Agent(store)
-        self._desk = Desk(store, kubelet, self._names, behaves, lab.time_scale)
+        kubelet.add_program(OPERATOR_IMAGE.format(operator_level.version), self._run_operator_image)
+        self._init = Init(store, volumes)
+        self._agent = Agent(store)
+        self._desk = Desk(store, kubelet, self._names, operator_level, lab.time_scale)
         self._loop = Loop(self._desk, Pass(self._desk, self._image))
         self._webhook = Webhook()
         self._volumes = volumes
-        self._look = Look(volumes.root.parent / "look")
+        self._inspector = Look(volumes.root.parent / "look")
 
-    async def _native(self, place: Place) -> None:
-        """The operator's image: `init` and `agent` by the container's arguments."""
-        await (self._init if place.program == "init" else self._agent)(place)
+    async def _run_operator_image(self, place: Place) -> None:
+        """Run a container of the operator's image: `init` or `agent`, depending on its arguments."""
+        if place.program == "init":
+            await self._init(place)
+        else:
+            await self._agent(place)
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """Control endpoints, for example to stop and start the operator and its webhook."""
+        """Return the control endpoints, which stop and start the operator and webhook, and inspect
+        volumes.
+        """
 
         async def operator(body: Object) -> Object:
             if body.get("up", True):
@@ -80,16 +86,16 @@ class MariaDBCluster:
             return {"up": self._webhook.up}
 
         async def state(body: Object) -> Object:
-            return self._look.state(*self._volumes_of(body["pod"]))
+            return self._inspector.state(*self._volumes_of(body["pod"]))
 
         async def position(body: Object) -> Object:
             data, _ = self._volumes_of(body["pod"])
-            return await _told(lambda: self._look.position(data))
+            return await _result_or_reason(lambda: self._inspector.position(data))
 
         async def rows(body: Object) -> Object:
             data, _ = self._volumes_of(body["pod"])
-            asked = (body["schema"], body["table"], body["column"])
-            return await _told(lambda: {"rows": self._look.rows(data, *asked)})
+            qualified_column = (body["schema"], body["table"], body["column"])
+            return await _result_or_reason(lambda: {"rows": self._inspector.rows(data, *qualified_column)})
 
         return {
             "operator": operator,
@@ -100,38 +106,42 @@ class MariaDBCluster:
         }
 
     def _volumes_of(self, pod: str) -> tuple[Path, Path]:
-        """The host paths of a member's data and configuration."""
+        """Return the host paths of a member's data directory and Galera configuration."""
         namespace = self._lab.namespace
-        storage = self._volumes.path(namespace, f"storage-{pod}")
-        own = self._volumes.path(namespace, f"galera-{pod}")
-        return (storage, own) if own.exists() else (storage / "storage", storage / "galera")
+        storage_volume = self._volumes.path(namespace, f"storage-{pod}")
+        config_volume = self._volumes.path(namespace, f"galera-{pod}")
+        if config_volume.exists():
+            return storage_volume, config_volume
+        # With reuseStorageVolume, both are subdirectories of one volume.
+        return storage_volume / "storage", storage_volume / "galera"
 
     def webhooks(self) -> dict[Resource, Callable[[Object, Object | None], None]]:
-        """The admission webhooks for MariaDBs and claims."""
+        """Return the admission webhooks for MariaDBs and PVCs."""
         return {kinds.MARIADBS: self._webhook.check, CLAIMS: partial(storage.admit, self._store)}
 
     async def create(self, say: Say) -> None:
         """Create the cluster; returns when the operator reports it healthy."""
-        lab, store = self._lab, self._store
+        lab = self._lab
+        store = self._store
         kinds.install_definitions(store)
         self._install_operator()
-        self._grant()
+        self._install_roles()
         members = int(lab.spec.get("replicas", lab.members))
         add_nodes(store, members)
         meta = {"name": lab.cluster, "namespace": lab.namespace}
         spec = merged(default_spec(lab, self._image), lab.spec)
         store.create(kinds.MARIADBS, {"metadata": meta, "spec": spec})
         self._loop.up()
-        said: set[str] = set()
+        announced: set[str] = set()
         try:
-            async with asyncio.timeout(_PATIENCE):
-                while not self._healthy(members):
-                    for pod in self._ready() - said:
-                        said.add(pod)
+            async with asyncio.timeout(_CREATE_TIMEOUT):
+                while not self._is_healthy(members):
+                    for pod in self._ready_pods() - announced:
+                        announced.add(pod)
                         say(f"{pod} is synced")
                     await asyncio.sleep(0.1)
         except TimeoutError:
-            raise RuntimeError(self._last_words(members)) from None
+            raise RuntimeError(self._describe_timeout(members)) from None
         self._init.born()
 
     def _install_operator(self) -> None:
@@ -140,11 +150,10 @@ class MariaDBCluster:
         self._store.create(NAMESPACES, {"metadata": {"name": namespace}, "status": {"phase": "Active"}})
         self._store.create(ACCOUNTS, {"metadata": {"name": account, "namespace": namespace}})
 
-    def _grant(self) -> None:
+    def _install_roles(self) -> None:
         """Install the roles of `deploy/galera`, filling in the name of this cluster's Secret."""
-        for item in bootstrap.shipped(
-            bootstrap.manifests().with_name("galera"), self._lab.namespace, ("kustomization.yaml",)
-        ):
+        folder = bootstrap.manifests().with_name("galera")
+        for item in bootstrap.shipped(folder, self._lab.namespace, ("kustomization.yaml",)):
             for rule in item.get("rules", ()):
                 if "resourceNames" in rule:
                     rule["resourceNames"] = [f"{self._lab.cluster}-root"]
@@ -157,24 +166,28 @@ class MariaDBCluster:
         """Block until the lab stops; the operator runs in its own tasks."""
         await asyncio.Event().wait()
 
-    def _ready(self) -> set[str]:
+    def _ready_pods(self) -> set[str]:
         return {pod["metadata"]["name"] for pod in self._desk.pods() if is_ready(pod)}
 
-    def _healthy(self, members: int) -> bool:
-        found = self._desk.mariadb() or {}
-        well = all(condition(found, kind) == "True" for kind in ("Ready", "GaleraReady", "GaleraConfigured"))
-        return well and len(self._ready()) >= members
+    def _is_healthy(self, members: int) -> bool:
+        mariadb = self._desk.mariadb() or {}
+        conditions_hold = all(
+            condition(mariadb, kind) == "True" for kind in ("Ready", "GaleraReady", "GaleraConfigured")
+        )
+        return conditions_hold and len(self._ready_pods()) >= members
 
-    def _last_words(self, members: int) -> str:
-        late = [pod for pod in self._names.pods(members) if pod not in self._ready()]
-        for pod in late:
-            path = self._kubelet.log_file(self._lab.namespace, pod, previous=False)
-            said = path.read_text(encoding="utf-8", errors="replace")[-3000:] if path else "nothing"
-            return f"{pod} did not become ready; its log: {said}"
-        return "the operator does not call the cluster healthy"
+    def _describe_timeout(self, members: int) -> str:
+        """Explain why the cluster did not become healthy, with the log of the first unready pod."""
+        unready = [pod for pod in self._names.pods(members) if pod not in self._ready_pods()]
+        if not unready:
+            return "the operator does not call the cluster healthy"
+        pod = unready[0]
+        path = self._kubelet.log_file(self._lab.namespace, pod, previous=False)
+        log_tail = path.read_text(encoding="utf-8", errors="replace")[-3000:] if path else "nothing"
+        return f"{pod} did not become ready; its log: {log_tail}"
 
 
-async def _told(read: Callable[[], Object]) -> Object:
+async def _result_or_reason(read: Callable[[], Object]) -> Object:
     """Run `read` in a thread; returns its result, or the reason why it failed."""
     try:
         return await asyncio.to_thread(read)
@@ -183,24 +196,26 @@ async def _told(read: Callable[[], Object]) -> Object:
 
 
 def version() -> str:
-    """The version of this machine's server."""
-    said = subprocess.run(
+    """Return the version of this machine's MariaDB: `11.4.5` from `mariadbd  Ver 11.4.5-MariaDB ...`."""
+    result = subprocess.run(
         [programs.find("mariadbd"), "--version"], capture_output=True, text=True, check=True
     )
-    return said.stdout.split("Ver ", 1)[1].split("-", 1)[0]
+    return result.stdout.split("Ver ", 1)[1].split("-", 1)[0]
 
 
 def picture(name: str) -> Image:
-    """The image of a database pod: this machine's MariaDB, Galera, and the scripts of its state transfers."""
+    """Return the image of a database pod: this machine's MariaDB, Galera and state transfer scripts."""
     scripts = programs.galera_scripts()
-    own = () if scripts.startswith("/usr/") else (scripts,)
+    script_folders = () if scripts.startswith("/usr/") else (scripts,)
     root = programs.unpacked_mariadb()
+    search_path = (f"{root}/bin",) if root else script_folders
+    binds = (root,) if root else script_folders
     return Image(
         name,
         "mysql",
         999,
-        (f"{root}/bin",) if root else own,
-        (root,) if root else own,
+        search_path,
+        binds,
         writable=True,
         hidden=_NOT_IN_IMAGE,
         entrypoint=("sh", "-c", config.ENTRYPOINT, "docker-entrypoint.sh"),
@@ -214,7 +229,10 @@ def picture(name: str) -> Image:
 
 
 def default_spec(lab: LabConfig, image: str) -> Object:
-    """A small cluster whose timeouts allow for a state transfer, which `time_scale` does not speed up."""
+    """Return the spec of a small cluster.
+
+    The timeouts allow for a state transfer, which `time_scale` does not speed up.
+    """
     return {
         "image": image,
         "replicas": lab.members,
@@ -235,6 +253,6 @@ def merged(base: Object, more: Object) -> Object:
     """Deep-merge `more` into `base`."""
     result = dict(base)
     for key, value in more.items():
-        both = isinstance(value, dict) and isinstance(result.get(key), dict)
-        result[key] = merged(result[key], value) if both else value
+        both_are_dicts = isinstance(value, dict) and isinstance(result.get(key), dict)
+        result[key] = merged(result[key], value) if both_are_dicts else value
     return result

@@ -10,7 +10,7 @@ from hasteward_lab.mariadb.names import Names
 Object = dict[str, Any]
 
 # With a shorter timeout, members on a busy machine suspect each other of being dead.
-_LEAST_SUSPECT = 2.0
+_MIN_SUSPECT_TIMEOUT = 2.0
 LIBRARY = "/usr/lib/galera/libgalera_smm.so"
 #: The image's my.cnf, which includes the mounted configuration directories.
 BASE_CNF = "[client-server]\n!includedir /etc/mysql/conf.d/\n!includedir /etc/mysql/mariadb.conf.d/\n"
@@ -31,35 +31,35 @@ max_connections=60
 
 
 def provider_options(scale: float) -> dict[str, str]:
-    """The lab's `providerOptions`: a small gcache, and timeouts scaled by `time_scale`."""
-    period = max(5.0 * scale, _LEAST_SUSPECT)
+    """Return the lab's `providerOptions`: a small gcache, and timeouts scaled by `time_scale`."""
+    period = max(5.0 * scale, _MIN_SUSPECT_TIMEOUT)
     return {
         "gcache.size": "16M",
         "gcache.page_size": "16M",
-        "evs.keepalive_period": _seconds(period / 5),
-        "evs.inactive_check_period": _seconds(period / 5),
-        "evs.suspect_timeout": _seconds(period),
-        "evs.inactive_timeout": _seconds(period * 3),
-        "evs.install_timeout": _seconds(period * 3),
+        "evs.keepalive_period": _iso_duration(period / 5),
+        "evs.inactive_check_period": _iso_duration(period / 5),
+        "evs.suspect_timeout": _iso_duration(period),
+        "evs.inactive_timeout": _iso_duration(period * 3),
+        "evs.install_timeout": _iso_duration(period * 3),
     }
 
 
-def _seconds(value: float) -> str:
+def _iso_duration(value: float) -> str:
     return f"PT{value:.2f}S"
 
 
 def galera_cnf(mariadb: Object, names: Names, pod: str, address: str, password: str) -> str:
-    """0-galera.cnf of a member."""
+    """Render a member's 0-galera.cnf. `address` is the pod's IP address, and `password` is root's."""
     spec = mariadb["spec"]
     galera = spec["galera"]
-    hosts = ",".join(names.host(each) for each in names.pods(int(spec["replicas"])))
-    secure = bool(spec.get("tls", {}).get("enabled"))
-    own = {"gmcast.listen_addr": "tcp://0.0.0.0:4567", "ist.recv_addr": f"{address}:4568"}
-    if secure:
-        own |= tls.PROVIDER | {"socket.dynamic": str(not spec["tls"].get("required")).lower()}
-    options = {**own, **galera.get("providerOptions", {})}
+    hosts = ",".join(names.host(member) for member in names.pods(int(spec["replicas"])))
+    uses_tls = bool(spec.get("tls", {}).get("enabled"))
+    operator_options = {"gmcast.listen_addr": "tcp://0.0.0.0:4567", "ist.recv_addr": f"{address}:4568"}
+    if uses_tls:
+        operator_options |= tls.PROVIDER | {"socket.dynamic": str(not spec["tls"].get("required")).lower()}
+    options = {**operator_options, **galera.get("providerOptions", {})}
     joined = "; ".join(f"{key}={options[key]}" for key in sorted(options))
-    rows = {
+    settings = {
         "bind_address": "*",
         "default_storage_engine": "InnoDB",
         "binlog_format": "row",
@@ -76,9 +76,11 @@ def galera_cnf(mariadb: Object, names: Names, pod: str, address: str, password: 
         "wsrep_sst_receive_address": f"{address}:4444",
     }
     if galera["sst"] in {"mariabackup", "mysqldump"}:
-        rows["wsrep_sst_auth"] = f'"root:{password}"'
-    text = "[mariadb]\n" + "".join(f"{key}={value}\n" for key, value in rows.items())
-    return text + (tls.SST if secure and spec["tls"].get("galeraSSTEnabled") else "")
+        settings["wsrep_sst_auth"] = f'"root:{password}"'
+    text = "[mariadb]\n" + "".join(f"{key}={value}\n" for key, value in settings.items())
+    if uses_tls and spec["tls"].get("galeraSSTEnabled"):
+        text += tls.SST
+    return text
 
 
 #: The image's entry point: initializes an empty data directory and creates the root accounts.

@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ZERO = "00000000-0000-0000-0000-000000000000"
-GRASTATE, VIEW = "grastate.dat", "gvwstate.dat"
-GALERA_CNF, BOOTSTRAP_CNF = "0-galera.cnf", "1-bootstrap.cnf"
+GRASTATE = "grastate.dat"
+VIEW = "gvwstate.dat"
+GALERA_CNF = "0-galera.cnf"
+BOOTSTRAP_CNF = "1-bootstrap.cnf"
 _BOOTSTRAP = '[galera]\nwsrep_new_cluster="ON"\n'
 _RECOVERED = re.compile(r"WSREP: Recovered position: ([0-9a-f-]{36}):(-?\d+)")
 
@@ -20,7 +22,7 @@ class CorruptError(ValueError):
 
 @dataclass(frozen=True)
 class GaleraState:
-    """grastate.dat."""
+    """The content of grastate.dat."""
 
     version: str
     uuid: str
@@ -29,24 +31,24 @@ class GaleraState:
 
     @classmethod
     def parse(cls, text: str) -> GaleraState:
-        """Parse the file; CorruptError if one of the four keys is missing or invalid."""
+        """Parse lines such as `seqno:   42`; raise CorruptError if a key is missing or invalid."""
         rows = (line.partition(":") for line in text.splitlines() if not line.startswith("#"))
-        found = {key.strip(): value.strip() for key, colon, value in rows if colon}
+        fields = {key.strip(): value.strip() for key, colon, value in rows if colon}
         try:
-            flag = {"0": False, "1": True}[found["safe_to_bootstrap"]]
-            return cls(found["version"], str(uuid.UUID(found["uuid"])), int(found["seqno"]), flag)
+            is_safe = {"0": False, "1": True}[fields["safe_to_bootstrap"]]
+            return cls(fields["version"], str(uuid.UUID(fields["uuid"])), int(fields["seqno"]), is_safe)
         except (KeyError, ValueError) as error:
             raise CorruptError(f"invalid galera state: {error}") from None
 
     def render(self) -> str:
-        """The file's content."""
+        """Return the text of grastate.dat."""
         return (
             f"# GALERA saved state\nversion: {self.version}\nuuid:    {self.uuid}\n"
             f"seqno:   {self.seqno}\nsafe_to_bootstrap: {int(self.safe_to_bootstrap)}\n"
         )
 
     def to_json(self) -> dict[str, str | int | bool]:
-        """The state as the agent's API returns it."""
+        """Return the state in the format of the agent's API."""
         return {
             "version": self.version,
             "uuid": self.uuid,
@@ -56,7 +58,7 @@ class GaleraState:
 
 
 def read_state(data: Path) -> GaleraState | None:
-    """grastate.dat of a data directory; None when it is absent or empty, CorruptError when it is garbage."""
+    """Read grastate.dat. Return None if it is absent or empty; raise CorruptError if it is invalid."""
     try:
         text = (data / GRASTATE).read_text(encoding="utf-8", errors="replace")
     except FileNotFoundError:
@@ -70,6 +72,12 @@ def write_bootstrap(config: Path) -> None:
 
 
 def recovered(log: str) -> tuple[str, int] | None:
-    """The last position a `--wsrep-recover` reported."""
-    found = _RECOVERED.findall(log)
-    return (found[-1][0], int(found[-1][1])) if found else None
+    """Return the last position in a `--wsrep-recover` log, or None if there is none.
+
+    The log line is `WSREP: Recovered position: UUID:SEQNO`.
+    """
+    positions = _RECOVERED.findall(log)
+    if not positions:
+        return None
+    cluster_uuid, seqno = positions[-1]
+    return cluster_uuid, int(seqno)

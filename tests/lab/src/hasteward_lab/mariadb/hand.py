@@ -19,48 +19,56 @@ _STATUS = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'"
 
 
 def wsrep(lab: Lab, pod: str) -> dict[str, str]:
-    """A member's wsrep status, by its names without the prefix; LabError when it cannot be asked."""
+    """Return a member's status variables without their `wsrep_` prefix; raise LabError if unreachable."""
     rows = (line.partition("\t") for line in lab.mariadb(pod, _STATUS).splitlines())
     return {name.lower().removeprefix("wsrep_"): value for name, _, value in rows}
 
 
 def told(lab: Lab, pod: str) -> str:
-    """A member's state and cluster size, such as `Synced 3` or `non-Primary 1`; empty if unreachable."""
-    with contextlib.suppress(LabError):
-        seen = wsrep(lab, pod)
-        state = seen["local_state_comment"] if seen["cluster_status"] == "Primary" else seen["cluster_status"]
-        return f"{state} {seen['cluster_size']}"
-    return ""
+    """Return a member's state and cluster size, such as `Synced 3` or `non-Primary 1`; "" if unreachable."""
+    try:
+        status = wsrep(lab, pod)
+    except LabError:
+        return ""
+    if status["cluster_status"] == "Primary":
+        return f"{status['local_state_comment']} {status['cluster_size']}"
+    return f"{status['cluster_status']} {status['cluster_size']}"
 
 
 def state(lab: Lab, pod: str) -> Object:
-    """Galera's files of a member: `there`, `grastate`, `view`, `bootstrap`; the pod need not be there."""
-    found: Object = _galera(lab, "state", pod)
-    return found
+    """Describe Galera's files on a member's volumes, even if the pod is gone. `Look.state` lists the keys."""
+    response: Object = _call_galera_endpoint(lab, "state", pod)
+    return response
 
 
 def position(lab: Lab, pod: str) -> tuple[str, int]:
-    """Run `--wsrep-recover` on a copy of a member's data; LabError if that fails."""
-    found = _galera(lab, "position", pod)
-    if "reason" in found:
-        raise LabError(f"{pod}: {found['reason']}")
-    return str(found["uuid"]), int(found["seqno"])
+    """Return the UUID and seqno that `--wsrep-recover` finds in a copy of a member's data.
+
+    Raise LabError if the data cannot be read.
+    """
+    response = _call_galera_endpoint(lab, "position", pod)
+    if "reason" in response:
+        raise LabError(f"{pod}: {response['reason']}")
+    return str(response["uuid"]), int(response["seqno"])
 
 
 def rows(lab: Lab, pod: str, schema: str, table: str, column: str) -> list[str]:
-    """The distinct values of a column in a recovered copy of a member's data; LabError if unreadable."""
-    found = _galera(lab, "rows", pod, schema=schema, table=table, column=column)
-    if "reason" in found:
-        raise LabError(f"{pod}: {found['reason']}")
-    listed: list[str] = found["rows"]
-    return listed
+    """Return the distinct values of a column in a recovered copy of a member's data.
+
+    Raise LabError if the data cannot be read.
+    """
+    response = _call_galera_endpoint(lab, "rows", pod, schema=schema, table=table, column=column)
+    if "reason" in response:
+        raise LabError(f"{pod}: {response['reason']}")
+    values: list[str] = response["rows"]
+    return values
 
 
 def scale(lab: Lab, replicas: int) -> None:
-    """Scale the StatefulSet, and wait till so many pods are left."""
+    """Scale the StatefulSet, and wait until exactly `replicas` member pods exist."""
     path = f"/apis/apps/v1/namespaces/{lab.namespace}/statefulsets/{lab.cluster}/scale"
     lab.client.call("PATCH", path, {"spec": {"replicas": replicas}})
-    lab.wait(lambda: len([pod for pod in lab.pods if _member(lab, pod)]) == replicas)
+    lab.wait(lambda: len([pod for pod in lab.pods if _is_member(lab, pod)]) == replicas)
 
 
 def suspend(lab: Lab, *, on: bool = True) -> None:
@@ -74,23 +82,24 @@ def webhook(lab: Lab, *, up: bool) -> None:
 
 
 def condition(lab: Lab, kind: str, field: str = "status") -> str:
-    """A condition of the MariaDB; empty when there is none."""
-    listed = lab.cluster_object().get("status", {}).get("conditions", [])
-    return next((str(row[field]) for row in listed if row["type"] == kind), "")
+    """Return a field of the MariaDB's condition of type `kind`, or "" if the condition is not set."""
+    for row in lab.cluster_object().get("status", {}).get("conditions", []):
+        if row["type"] == kind:
+            return str(row[field])
+    return ""
 
 
 def latch(lab: Lab, *, on: bool = True) -> None:
     """Set GaleraReady=False, which puts the operator into recovery, or clear it with `on=False`."""
-    listed = lab.cluster_object()["status"]["conditions"]
-    for row in listed:
-        if row["type"] == "GaleraReady":
-            said = (
-                ("False", "GaleraNotReady", "Galera not ready")
-                if on
-                else ("True", "GaleraReady", "Galera ready")
-            )
-            row["status"], row["reason"], row["message"] = said
-    lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": {"conditions": listed}})
+    conditions = lab.cluster_object()["status"]["conditions"]
+    for row in conditions:
+        if row["type"] != "GaleraReady":
+            continue
+        if on:
+            row.update(status="False", reason="GaleraNotReady", message="Galera not ready")
+        else:
+            row.update(status="True", reason="GaleraReady", message="Galera ready")
+    lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": {"conditions": conditions}})
 
 
 def healthy(lab: Lab, timeout: float = 60.0) -> None:
@@ -101,37 +110,38 @@ def healthy(lab: Lab, timeout: float = 60.0) -> None:
     """
     members = int(lab.cluster_object()["spec"]["replicas"])
     deadline = time.monotonic() + timeout
-    patience = time.monotonic() + timeout / 3
+    kill_donor_at = time.monotonic() + timeout / 3
     wanted = f"Synced {members}"
     names = [f"{lab.cluster}-{number}" for number in range(members)]
     while True:
-        well = condition(lab, "GaleraReady") == condition(lab, "Ready") == "True"
-        seen = {name: told(lab, name) for name in names}
-        left = [name for name in names if seen[name] != wanted]
-        if well and not left:
+        is_reported_ready = condition(lab, "GaleraReady") == condition(lab, "Ready") == "True"
+        states = {name: told(lab, name) for name in names}
+        unsynced = [name for name in names if states[name] != wanted]
+        if is_reported_ready and not unsynced:
             return
         if time.monotonic() > deadline:
-            raise LabError(f"not healthy after {timeout:g} s: {seen}")
-        if len(left) == 1 and seen[left[0]].startswith("Donor") and time.monotonic() > patience:
-            lab.kill(left[0])
+            raise LabError(f"not healthy after {timeout:g} s: {states}")
+        is_only_donor_left = len(unsynced) == 1 and states[unsynced[0]].startswith("Donor")
+        if is_only_donor_left and time.monotonic() > kill_donor_at:
+            lab.kill(unsynced[0])
             deadline = time.monotonic() + timeout
-            patience = deadline
+            kill_donor_at = deadline
         time.sleep(0.1)
 
 
 @contextlib.contextmanager
-def well(**wishes: Any) -> Iterator[Lab]:
+def well(**options: Any) -> Iterator[Lab]:
     """Start a Galera lab and wait until it is healthy."""
     from hasteward_lab.lab import Lab
 
-    with Lab.up(part="mariadb", **wishes) as lab:
+    with Lab.up(part="mariadb", **options) as lab:
         healthy(lab)
         yield lab
 
 
-def _member(lab: Lab, pod: str) -> bool:
+def _is_member(lab: Lab, pod: str) -> bool:
     return pod.removeprefix(f"{lab.cluster}-").isdigit()
 
 
-def _galera(lab: Lab, action: str, pod: str, **more: str) -> Any:
+def _call_galera_endpoint(lab: Lab, action: str, pod: str, **more: str) -> Any:
     return lab.client.lab("POST", f"galera/{action}", {"pod": pod, **more})

@@ -25,7 +25,9 @@ _LEVELS = {
 
 
 def level(name: str) -> Level:
-    """Look up a version; LabError lists the supported ones."""
+    """Return the behaviour of an operator version; raise LabError if the lab does not emulate that
+    version.
+    """
     if name not in _LEVELS:
         raise LabError(f"mariadb-operator {name!r} is not modelled: {', '.join(_LEVELS)}")
     return _LEVELS[name]

@@ -16,9 +16,13 @@ from hasteward_lab.programs import find, galera_library
 
 Object = dict[str, Any]
 
-_PATIENCE = 60.0
-_SMALL = ("--innodb-buffer-pool-size=24M", "--innodb-log-file-size=8M", "--innodb-flush-log-at-trx-commit=0")
-_GALERA = (
+_TIMEOUT = 60.0
+_SMALL_SERVER_OPTIONS = (
+    "--innodb-buffer-pool-size=24M",
+    "--innodb-log-file-size=8M",
+    "--innodb-flush-log-at-trx-commit=0",
+)
+_GALERA_OPTIONS = (
     "--wsrep-on=ON",
     f"--wsrep-provider={galera_library()}",
     "--wsrep-cluster-address=gcomm://127.0.0.1",
@@ -40,44 +44,48 @@ class Look:
         self._scratch = scratch
 
     def state(self, data: Path, config: Path) -> Object:
-        """Galera's files: `grastate` (None, `corrupt` or its fields), and whether `view` and `bootstrap`
-        exist.
+        """Describe Galera's files on a member's volumes.
+
+        `grastate` is None, "corrupt" or the fields of grastate.dat. `there`, `view` and `bootstrap` say
+        whether the system database, gvwstate.dat and 1-bootstrap.cnf exist.
         """
         try:
             state = files.read_state(data)
-            told: Any = state.to_json() if state else None
+            grastate: Any = state.to_json() if state else None
         except files.CorruptError:
-            told = "corrupt"
+            grastate = "corrupt"
         return {
             "there": (data / "mysql").is_dir(),
-            "grastate": told,
+            "grastate": grastate,
             "view": (data / files.VIEW).exists(),
             "bootstrap": (config / files.BOOTSTRAP_CNF).exists(),
         }
 
     def position(self, data: Path) -> Object:
-        """UUID and seqno that `--wsrep-recover` finds in a copy."""
-        with self._copy(data) as copy:
-            said = self._run(copy, "--wsrep-recover", *_GALERA)
-        found = files.recovered(said)
-        if found is None:
-            raise UnreadableError(_reason(said))
-        return {"uuid": found[0], "seqno": found[1]}
+        """Return the UUID and seqno that `--wsrep-recover` finds in a copy of the data directory."""
+        with self._temporary_copy(data) as copy:
+            log = self._run_server(copy, "--wsrep-recover", *_GALERA_OPTIONS)
+        position = files.recovered(log)
+        if position is None:
+            raise UnreadableError(_failure_reason(log))
+        uuid, seqno = position
+        return {"uuid": uuid, "seqno": seqno}
 
     def rows(self, data: Path, schema: str, table: str, column: str) -> list[str]:
-        """The distinct values of a column in a copy, after crash recovery; empty if the table is missing."""
-        with self._copy(data) as copy:
+        """Return a column's distinct values from a crash-recovered copy; [] if the table is missing."""
+        with self._temporary_copy(data) as copy:
             if not (copy / schema / f"{table}.ibd").exists():
                 return []
             query = f"SELECT DISTINCT {column} INTO OUTFILE '/mnt/out' FROM {schema}.{table};\n"  # noqa: S608 - trusted names
-            said = self._run(copy, "--bootstrap", "--wsrep-on=OFF", "--secure-file-priv=", stdin=query)
+            log = self._run_server(copy, "--bootstrap", "--wsrep-on=OFF", "--secure-file-priv=", stdin=query)
             out = copy.parent / "out"
             if not out.exists():
-                raise UnreadableError(_reason(said))
+                raise UnreadableError(_failure_reason(log))
             return sorted(out.read_text(encoding="utf-8").split())
 
     @contextmanager
-    def _copy(self, data: Path) -> Iterator[Path]:
+    def _temporary_copy(self, data: Path) -> Iterator[Path]:
+        """Yield a temporary copy of a data directory, so that recovery does not change the original."""
         if not (data / "mysql").is_dir():
             raise UnreadableError(_NO_DATABASE)
         self._scratch.mkdir(parents=True, exist_ok=True)
@@ -89,7 +97,8 @@ class Look:
             shutil.rmtree(folder, ignore_errors=True)
 
     @staticmethod
-    def _run(copy: Path, *options: str, stdin: str = "") -> str:
+    def _run_server(copy: Path, *options: str, stdin: str = "") -> str:
+        """Run mariadbd in a sandbox on a copied data directory, and return its output even if it fails."""
         passwd = copy.with_name("passwd")
         passwd.write_text("mysql:x:999:999::/:/bin/sh\n", encoding="ascii")
         argv = [find("bwrap"), "--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/tmp"]
@@ -102,22 +111,24 @@ class Look:
             "--socket=/tmp/s",
             "--skip-networking",
         ]
-        argv += ["--pid-file=/tmp/p", "--lc-messages-dir=/usr/share/mysql", *_SMALL, *options]
-        done = subprocess.run(
+        argv += ["--pid-file=/tmp/p", "--lc-messages-dir=/usr/share/mysql", *_SMALL_SERVER_OPTIONS, *options]
+        result = subprocess.run(
             argv,
             input=stdin,
             capture_output=True,
             text=True,
             errors="replace",
             check=False,
-            timeout=_PATIENCE,
+            timeout=_TIMEOUT,
             env={**os.environ, "LC_ALL": "C"},
         )
-        return done.stdout + done.stderr
+        return result.stdout + result.stderr
 
 
-def _reason(said: str) -> str:
-    """The line of a server's log that best explains why it failed."""
-    lines = [line for line in said.strip().splitlines() if line]
-    telling = [line for line in lines if "[ERROR]" in line or "got signal" in line]
-    return (telling or lines or ["it said nothing"])[0]
+def _failure_reason(log: str) -> str:
+    """Return the first error in a server's log, or the first line if there is no error."""
+    lines = [line for line in log.strip().splitlines() if line]
+    for line in lines:
+        if "[ERROR]" in line or "got signal" in line:
+            return line
+    return lines[0] if lines else "it said nothing"

@@ -5,8 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 OPERATOR_IMAGE = "docker-registry3.mariadb.com/mariadb-operator/mariadb-operator:{}"
-PORT, AGENT_PORT, PROBE_PORT = 3306, 5555, 5566
-DATA, CONFIG = "/var/lib/mysql", "/etc/mysql/mariadb.conf.d"
+PORT = 3306
+AGENT_PORT = 5555
+PROBE_PORT = 5566
+DATA = "/var/lib/mysql"
+CONFIG = "/etc/mysql/mariadb.conf.d"
 AUTH = "/var/run/secrets/mariadb-operator/agent"
 #: the annotations without which the health monitor does not see a StatefulSet
 MARIADB, GALERA = "k8s.mariadb.com/mariadb", "k8s.mariadb.com/galera"
@@ -32,18 +35,18 @@ class Names:
         return f"{self.cluster}-internal"
 
     def pod(self, number: int) -> str:
-        """The pod of an ordinal."""
+        """Return the name of the pod with this ordinal."""
         return f"{self.cluster}-{number}"
 
     def pods(self, replicas: int) -> list[str]:
-        """The names of all desired pods."""
+        """Return the names of all desired pods."""
         return [self.pod(number) for number in range(replicas)]
 
     def host(self, pod: str) -> str:
-        """The name under which the others reach a pod."""
+        """Return the DNS name under which the other members reach a pod."""
         return f"{pod}.{self.internal}.{self.namespace}.svc.cluster.local"
 
 
 def ordinal(pod: str) -> int:
-    """The number of a pod; ValueError when its name has none."""
+    """Return the number at the end of a pod's name; raise ValueError if the suffix is not a number."""
     return int(pod.rsplit("-", 1)[1])

@@ -26,16 +26,18 @@ from hasteward_lab.mariadb.names import (
 
 Object = dict[str, Any]
 
-_PORTS = (
+_SERVER_PORTS = (
     ("mariadb", PORT),
     ("cluster", 4567),
     ("ist", 4568),
     ("sst", 4444),
+)
+_AGENT_PORTS = (
     ("agent", AGENT_PORT),
     ("agent-probe", PROBE_PORT),
 )
 #: volumes that Jobs do not mount
-_OF_MEMBERS = ("agent-auth", "serviceaccount")
+_MEMBER_ONLY_VOLUMES = ("agent-auth", "serviceaccount")
 _SECURITY = {"runAsNonRoot": True, "runAsUser": 999, "runAsGroup": 999, "fsGroup": 999}
 
 
@@ -55,12 +57,12 @@ class Maker:
     @property
     def spec(self) -> Object:
         """The MariaDB's spec."""
-        found: Object = self.mariadb["spec"]
-        return found
+        spec: Object = self.mariadb["spec"]
+        return spec
 
     @property
     def reuse(self) -> bool:
-        """Say whether Galera's configuration lies on the storage volume."""
+        """Whether Galera's configuration is on the storage volume instead of a PVC of its own."""
         return bool(self.spec["galera"].get("config", {}).get("reuseStorageVolume"))
 
     @property
@@ -71,8 +73,10 @@ class Maker:
     @property
     def password(self) -> Object | None:
         """The Secret reference of the agents' password; None if they authenticate by token."""
-        found: Object | None = self.spec["galera"]["agent"].get("basicAuth", {}).get("passwordSecretKeyRef")
-        return found
+        secret_ref: Object | None = (
+            self.spec["galera"]["agent"].get("basicAuth", {}).get("passwordSecretKeyRef")
+        )
+        return secret_ref
 
     @property
     def operator_image(self) -> str:
@@ -80,37 +84,37 @@ class Maker:
         return OPERATOR_IMAGE.format(self.level)
 
     def meta(self, name: str, *, owned: bool = True, labels: Object | None = None) -> Object:
-        """The metadata of an object."""
-        found: Object = {"name": name, "namespace": self.names.namespace}
-        found["labels"] = self.names.labels if labels is None else labels
-        return {**found, "ownerReferences": reference(self.mariadb)} if owned else found
+        """Build an object's metadata. By default it has the cluster's labels and is owned by the MariaDB."""
+        metadata: Object = {"name": name, "namespace": self.names.namespace}
+        metadata["labels"] = self.names.labels if labels is None else labels
+        return {**metadata, "ownerReferences": reference(self.mariadb)} if owned else metadata
 
     def secret(self, name: str, fields: Mapping[str, str]) -> Object:
-        """A Secret."""
+        """Build a Secret from plain-text values."""
         data = {key: base64.b64encode(value.encode()).decode() for key, value in fields.items()}
         return {"metadata": self.meta(name), "type": "Opaque", "data": data}
 
     def config_maps(self) -> list[Object]:
-        """What is mounted at /etc/mysql/conf.d."""
-        own = self.spec["myCnfConfigMapKeyRef"]
-        rows = [(f"{self.names.cluster}-config-default", "0-default.cnf", config.DEFAULT_CNF)]
-        rows.append((own["name"], own["key"], self.spec.get("myCnf", "")))
+        """Build the ConfigMaps that are mounted at /etc/mysql/conf.d."""
+        my_cnf_ref = self.spec["myCnfConfigMapKeyRef"]
+        files = [(f"{self.names.cluster}-config-default", "0-default.cnf", config.DEFAULT_CNF)]
+        files.append((my_cnf_ref["name"], my_cnf_ref["key"], self.spec.get("myCnf", "")))
         if self.secure:
             required = "ON" if self.spec["tls"].get("required") else "OFF"
-            rows.append((f"{self.names.cluster}-config-tls", "1-tls.cnf", tls.CNF.format(required)))
-        return [{"metadata": self.meta(name), "data": {key: text}} for name, key, text in rows]
+            files.append((f"{self.names.cluster}-config-tls", "1-tls.cnf", tls.CNF.format(required)))
+        return [{"metadata": self.meta(name), "data": {key: text}} for name, key, text in files]
 
     def services(self, primary: int) -> list[Object]:
-        """The Services: for all pods, headless, for the primary, and for secondaries (no selector)."""
+        """Build the Services: for all pods, headless, for the primary, and for secondaries (no selector)."""
         names = self.names
-        sql: Object = {"name": "mariadb", "port": PORT, "appProtocol": "mysql"}
-        all_ports: list[Object] = [
-            {**({"appProtocol": "mysql"} if name == "mariadb" else {}), "name": name, "port": port}
-            for name, port in _PORTS
-        ]
-        at = {"statefulset.kubernetes.io/pod-name": names.pod(primary)}
-        rows: list[tuple[str, Object]] = [
-            (names.cluster, {"ports": [sql], "selector": names.labels}),
+        sql_port: Object = {"name": "mariadb", "port": PORT, "appProtocol": "mysql"}
+        all_ports: list[Object] = []
+        for name, port in _SERVER_PORTS + _AGENT_PORTS:
+            protocol = {"appProtocol": "mysql"} if name == "mariadb" else {}
+            all_ports.append({**protocol, "name": name, "port": port})
+        primary_label = {"statefulset.kubernetes.io/pod-name": names.pod(primary)}
+        specs: list[tuple[str, Object]] = [
+            (names.cluster, {"ports": [sql_port], "selector": names.labels}),
             (
                 names.internal,
                 {
@@ -120,114 +124,126 @@ class Maker:
                     "publishNotReadyAddresses": True,
                 },
             ),
-            (f"{names.cluster}-primary", {"ports": [sql], "selector": {**names.labels, **at}}),
-            (f"{names.cluster}-secondary", {"ports": [sql]}),
+            (
+                f"{names.cluster}-primary",
+                {"ports": [sql_port], "selector": {**names.labels, **primary_label}},
+            ),
+            (f"{names.cluster}-secondary", {"ports": [sql_port]}),
         ]
-        return [{"metadata": self.meta(name), "spec": spec} for name, spec in rows]
+        return [{"metadata": self.meta(name), "spec": spec} for name, spec in specs]
 
     def delegation(self) -> Object:
-        """The auth-delegator binding that lets the agents create TokenReviews."""
-        names, meta = self.names, self.mariadb["metadata"]
-        own = f"{names.cluster}-{names.namespace}-{meta['uid'].partition('-')[0]}"
-        agent = self.spec["galera"]["agent"].get("kubernetesAuth", {})
-        called = f"{agent.get('authDelegatorRoleName') or own}:auth-delegator"
+        """Build the auth-delegator binding that lets the agents create TokenReviews."""
+        names = self.names
+        meta = self.mariadb["metadata"]
+        default_name = f"{names.cluster}-{names.namespace}-{meta['uid'].partition('-')[0]}"
+        auth = self.spec["galera"]["agent"].get("kubernetesAuth", {})
+        binding_name = f"{auth.get('authDelegatorRoleName') or default_name}:auth-delegator"
         group = "rbac.authorization.k8s.io"
         return {
-            "metadata": {"name": called, "labels": names.labels},
+            "metadata": {"name": binding_name, "labels": names.labels},
             "subjects": [{"kind": "ServiceAccount", "name": names.cluster, "namespace": names.namespace}],
             "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": "system:auth-delegator"},
         }
 
     def budget(self) -> Object:
-        """The PodDisruptionBudget: half of the pods must stay available."""
+        """Build the PodDisruptionBudget: half of the pods must stay available."""
         spec = {"minAvailable": "50%", "selector": {"matchLabels": self.names.labels}}
         return {"metadata": self.meta(self.names.cluster), "spec": spec}
 
     def claim_template(self, kind: str) -> Object:
-        """A template of volume claims, `storage` or `galera`."""
+        """Build the PVC template for `storage` (the data) or `galera` (the configuration)."""
         size = str(self.spec["storage"]["size"]) if kind == "storage" else "100Mi"
-        own = self.spec["galera"].get("config", {}).get("volumeClaimTemplate")
-        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
-        chosen = own if kind == "galera" and own else spec
+        custom_spec = self.spec["galera"].get("config", {}).get("volumeClaimTemplate")
+        default_spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+        spec = custom_spec if kind == "galera" and custom_spec else default_spec
         labels = {PVC_ROLE: "storage" if kind == "storage" else "config"}
-        return {"metadata": {"name": kind, "labels": {**self.names.labels, **labels}}, "spec": chosen}
+        return {"metadata": {"name": kind, "labels": {**self.names.labels, **labels}}, "spec": spec}
 
     @property
     def claim_kinds(self) -> tuple[str, ...]:
-        """The kinds of claim that each pod has."""
+        """The name prefixes of each pod's PVCs."""
         return ("storage",) if self.reuse else ("storage", "galera")
 
     def mounts(self) -> list[Object]:
-        """The volume mounts shared by the mariadb, agent and init containers."""
-        galera = {"name": "storage", "subPath": "galera"} if self.reuse else {"name": "galera"}
-        storage = {"name": "storage", **({"subPath": "storage"} if self.reuse else {})}
-        return [
-            {"name": "config", "mountPath": "/etc/mysql/conf.d"},
-            {**storage, "mountPath": DATA},
-            {**galera, "mountPath": CONFIG},
-            *([{"name": "agent-auth", "mountPath": AUTH}] if self.password else []),
-            trust.mount(),
-            *([{"name": "pki", "mountPath": tls.FOLDER}] if self.secure else []),
-        ]
+        """Build the volume mounts shared by the mariadb, agent and init containers."""
+        mounts: list[Object] = [{"name": "config", "mountPath": "/etc/mysql/conf.d"}]
+        if self.reuse:
+            mounts.append({"name": "storage", "subPath": "storage", "mountPath": DATA})
+            mounts.append({"name": "storage", "subPath": "galera", "mountPath": CONFIG})
+        else:
+            mounts.append({"name": "storage", "mountPath": DATA})
+            mounts.append({"name": "galera", "mountPath": CONFIG})
+        if self.password:
+            mounts.append({"name": "agent-auth", "mountPath": AUTH})
+        mounts.append(trust.mount())
+        if self.secure:
+            mounts.append({"name": "pki", "mountPath": tls.FOLDER})
+        return mounts
 
     def volumes(self) -> list[Object]:
-        """The volumes that are not claims."""
-        own = self.spec["myCnfConfigMapKeyRef"]
-        default = {"name": f"{self.names.cluster}-config-default"}
-        file = {"name": own["name"], "items": [{"key": own["key"], "path": "my.cnf"}]}
-        auth = self.password
-        item = {"key": auth["key"], "path": "password"} if auth else {}
-        maps = [default, file, *([{"name": f"{self.names.cluster}-config-tls"}] if self.secure else [])]
-        return [
-            {"name": "config", "projected": {"sources": [{"configMap": one} for one in maps]}},
-            *(
-                [{"name": "agent-auth", "secret": {"secretName": auth["name"], "items": [item]}}]
-                if auth
-                else []
-            ),
-            trust.volume(),
-            *([tls.volume(self.names.cluster)] if self.secure else []),
+        """Build the pod's volumes other than its PVCs."""
+        my_cnf_ref = self.spec["myCnfConfigMapKeyRef"]
+        config_maps: list[Object] = [
+            {"name": f"{self.names.cluster}-config-default"},
+            {"name": my_cnf_ref["name"], "items": [{"key": my_cnf_ref["key"], "path": "my.cnf"}]},
         ]
+        if self.secure:
+            config_maps.append({"name": f"{self.names.cluster}-config-tls"})
+        sources = [{"configMap": config_map} for config_map in config_maps]
+        volumes: list[Object] = [{"name": "config", "projected": {"sources": sources}}]
+        if auth := self.password:
+            item = {"key": auth["key"], "path": "password"}
+            volumes.append({"name": "agent-auth", "secret": {"secretName": auth["name"], "items": [item]}})
+        volumes.append(trust.volume())
+        if self.secure:
+            volumes.append(tls.volume(self.names.cluster))
+        return volumes
 
     def environment(self) -> list[Object]:
-        """The environment shared by the mariadb, agent and init containers."""
+        """Build the environment shared by the mariadb, agent and init containers."""
         root = self.spec["rootPasswordSecretKeyRef"]
-        where = {"secretKeyRef": {"name": root["name"], "key": root["key"]}}
+        password_source = {"secretKeyRef": {"name": root["name"], "key": root["key"]}}
         fields = {
             "POD_NAME": "metadata.name",
             "POD_NAMESPACE": "metadata.namespace",
             "POD_IP": "status.podIP",
         }
+        pod_variables = [
+            {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()
+        ]
+        tls_variables = tls.environment(self.names.cluster) if self.secure else []
         return [
             {"name": "MYSQL_TCP_PORT", "value": str(self.spec.get("port", PORT))},
             {"name": "MARIADB_ROOT_HOST", "value": "%"},
             {"name": "CLUSTER_NAME", "value": "cluster.local"},
-            *({"name": k, "valueFrom": {"fieldRef": {"fieldPath": v}}} for k, v in fields.items()),
+            *pod_variables,
             {"name": "MARIADB_NAME", "value": self.names.cluster},
-            {"name": "MARIADB_ROOT_PASSWORD", "valueFrom": where},
+            {"name": "MARIADB_ROOT_PASSWORD", "valueFrom": password_source},
             {"name": "MYSQL_INITDB_SKIP_TZINFO", "value": "1"},
-            *(tls.environment(self.names.cluster) if self.secure else []),
+            *tls_variables,
             *self.spec.get("env", []),
         ]
 
     def probe(self, kind: str) -> Object:
-        """A probe on the agent's port, with the overrides from the spec."""
+        """Build a probe on the agent's port, with the overrides from the spec."""
         path = "/readiness" if kind == "readinessProbe" else "/liveness"
-        usual = {"initialDelaySeconds": 20, "periodSeconds": 10, "timeoutSeconds": 5}
-        return {"httpGet": {"path": path, "port": PROBE_PORT}, **usual, **self.spec.get(kind, {})}
+        defaults = {"initialDelaySeconds": 20, "periodSeconds": 10, "timeoutSeconds": 5}
+        return {"httpGet": {"path": path, "port": PROBE_PORT}, **defaults, **self.spec.get(kind, {})}
 
     def stateful_set(self) -> Object:
-        """The StatefulSet of the members."""
-        names, strategy = self.names, self.spec["updateStrategy"]["type"]
-        shown = {"ReplicasFirstPrimaryLast": "OnDelete", "Never": ""}.get(strategy, strategy)
-        marks = {MARIADB: names.cluster, GALERA: ""}
+        """Build the StatefulSet of the members."""
+        names = self.names
+        strategy = self.spec["updateStrategy"]["type"]
+        kubernetes_strategy = {"ReplicasFirstPrimaryLast": "OnDelete", "Never": ""}.get(strategy, strategy)
+        annotations = {MARIADB: names.cluster, GALERA: ""}
         spec: Object = {
             "serviceName": names.internal,
             "podManagementPolicy": "Parallel",
             "replicas": int(self.spec["replicas"]),
-            "updateStrategy": {"type": shown} if shown else {},
+            "updateStrategy": {"type": kubernetes_strategy} if kubernetes_strategy else {},
             "selector": {"matchLabels": names.labels},
-            "template": self.template(marks),
+            "template": self.template(annotations),
             "volumeClaimTemplates": [self.claim_template(kind) for kind in self.claim_kinds],
         }
         retention = self.spec["storage"].get("pvcRetentionPolicy")
@@ -236,17 +252,18 @@ class Maker:
                 "whenDeleted": retention.get("whenDeleted", "Retain"),
                 "whenScaled": retention.get("whenScaled", "Retain"),
             }
-        return {"metadata": {**self.meta(names.cluster), "annotations": marks}, "spec": spec}
+        return {"metadata": {**self.meta(names.cluster), "annotations": annotations}, "spec": spec}
 
     def template(self, marks: Mapping[str, str]) -> Object:
-        """The pod template, which includes a hash of the configuration."""
-        spec, names = self.spec, self.names
+        """Build the pod template, annotated with `marks` and with hashes of the configuration."""
+        spec = self.spec
+        names = self.names
         common: Object = {"env": self.environment(), "volumeMounts": self.mounts()}
         server: Object = {
             "name": "mariadb",
             "image": spec["image"],
             **common,
-            "ports": [{"name": name, "containerPort": port} for name, port in _PORTS[:4]],
+            "ports": [{"name": name, "containerPort": port} for name, port in _SERVER_PORTS],
             **{kind: self.probe(kind) for kind in ("startupProbe", "livenessProbe", "readinessProbe")},
         }
         health = {"httpGet": {"path": "/health", "port": PROBE_PORT}}
@@ -261,7 +278,7 @@ class Maker:
                 "--basic-auth" if self.password else "--kubernetes-auth",
             ],
             **common,
-            "ports": [{"name": name, "containerPort": port} for name, port in _PORTS[4:]],
+            "ports": [{"name": name, "containerPort": port} for name, port in _AGENT_PORTS],
             "livenessProbe": health,
             "readinessProbe": health,
         }
@@ -288,12 +305,12 @@ class Maker:
         return {"metadata": {"labels": names.labels, "annotations": {**marks, **hashes}}, "spec": pod}
 
     def init_job(self) -> Object:
-        """The Job `M-init`, which initializes the first member's data directory without Galera."""
-        volumes = [self._claimed("storage", 0)]
+        """Build the Job `CLUSTER-init`, which initializes the first member's data without Galera."""
+        volumes = [self._pvc_volume("storage", 0)]
         if not self.reuse:
-            volumes.append(self._claimed("galera", 0))
-        volumes += [row for row in self.volumes() if row["name"] not in _OF_MEMBERS]
-        mounts = [mount for mount in self.mounts() if mount["name"] not in _OF_MEMBERS]
+            volumes.append(self._pvc_volume("galera", 0))
+        volumes += [row for row in self.volumes() if row["name"] not in _MEMBER_ONLY_VOLUMES]
+        mounts = [mount for mount in self.mounts() if mount["name"] not in _MEMBER_ONLY_VOLUMES]
         container = {
             "name": "mariadb",
             "image": self.spec["image"],
@@ -304,25 +321,25 @@ class Maker:
         return self._job(f"{self.names.cluster}-init", container, volumes)
 
     def recovery_job(self, number: int, node: str) -> Object:
-        """The Job `M-N-recovery`, which reports the position of a stopped member's data."""
-        job = self.spec["galera"]["recovery"].get("job") or {}
-        claims = [self._claimed(kind, number) for kind in self.claim_kinds]
-        configured = [row for row in self.volumes() if row["name"] not in _OF_MEMBERS]
-        mounts = [mount for mount in self.mounts() if mount["name"] not in _OF_MEMBERS]
+        """Build the Job `POD-recovery`, which logs the Galera position of a stopped member's data."""
+        job_options = self.spec["galera"]["recovery"].get("job") or {}
+        claims = [self._pvc_volume(kind, number) for kind in self.claim_kinds]
+        other_volumes = [row for row in self.volumes() if row["name"] not in _MEMBER_ONLY_VOLUMES]
+        mounts = [mount for mount in self.mounts() if mount["name"] not in _MEMBER_ONLY_VOLUMES]
         container = {
             "name": "mariadb",
             "image": self.spec["image"],
             "command": ["mariadbd"],
             "args": ["--log-error=/dev/stderr", "--wsrep-recover"],
-            "resources": job.get("resources") or {},
+            "resources": job_options.get("resources") or {},
             "volumeMounts": mounts,
         }
-        made = self._job(f"{self.names.pod(number)}-recovery", container, [*claims, *configured])
-        if job.get("podAffinity", True):
-            made["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
-        return made
+        job = self._job(f"{self.names.pod(number)}-recovery", container, [*claims, *other_volumes])
+        if job_options.get("podAffinity", True):
+            job["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
+        return job
 
-    def _claimed(self, kind: str, number: int) -> Object:
+    def _pvc_volume(self, kind: str, number: int) -> Object:
         return {
             "name": kind,
             "persistentVolumeClaim": {"claimName": f"{kind}-{self.names.pod(number)}"},

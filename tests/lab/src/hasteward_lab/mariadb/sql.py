@@ -12,7 +12,9 @@ from pymysql.connections import Connection
 
 from hasteward_lab.mariadb.names import PORT
 
-PRIMARY, SYNCED, DONOR = "Primary", "Synced", "Donor/Desynced"
+PRIMARY = "Primary"
+SYNCED = "Synced"
+DONOR = "Donor/Desynced"
 _STATUS = (
     "SELECT LOWER(variable_name), variable_value FROM information_schema.global_status "
     "WHERE variable_name LIKE 'wsrep\\_%'"
@@ -31,22 +33,22 @@ class Wsrep:
 
     @property
     def primary(self) -> bool:
-        """Whether it is in the Primary Component."""
+        """Whether the member is in the Primary Component."""
         return self.values.get("wsrep_cluster_status") == PRIMARY
 
     @property
     def synced(self) -> bool:
-        """Whether it is Synced."""
+        """Whether the member is Synced."""
         return self.values.get("wsrep_local_state_comment") == SYNCED
 
     @property
     def donor(self) -> bool:
-        """Whether it is Donor/Desynced."""
+        """Whether the member is Donor/Desynced."""
         return self.values.get("wsrep_local_state_comment") == DONOR
 
     @property
     def size(self) -> int:
-        """How many members it sees."""
+        """The number of members in this member's component."""
         return int(self.values.get("wsrep_cluster_size") or 0)
 
 
@@ -57,16 +59,17 @@ def query(address: str, password: str, statement: str, *, patience: float = 1.0)
 
 
 @contextlib.contextmanager
-def _connected(address: str, password: str, patience: float) -> Iterator[Connection[Any]]:
+def _connected(address: str, password: str, timeout: float) -> Iterator[Connection[Any]]:
+    """Yield a connection as root. Driver errors, including those in the `with` block, become SqlError."""
     try:
         connection: Connection[Any] = Connection(
             host=address,
             port=PORT,
             user="root",
             password=password,
-            connect_timeout=max(patience, 1),
-            read_timeout=patience,
-            write_timeout=patience,
+            connect_timeout=max(timeout, 1),
+            read_timeout=timeout,
+            write_timeout=timeout,
             autocommit=None,
             ssl_disabled=True,
         )
@@ -79,13 +82,17 @@ def _connected(address: str, password: str, patience: float) -> Iterator[Connect
 
 
 def _rows(connection: Connection[Any], statement: str) -> list[tuple[str, ...]]:
+    """Run a statement and return its rows as text, with "" for NULL."""
     with connection.cursor() as cursor:
         cursor.execute(statement)
-        return [tuple("" if cell is None else str(cell) for cell in row) for row in cursor.fetchall()]
+        rows = []
+        for row in cursor.fetchall():
+            rows.append(tuple("" if cell is None else str(cell) for cell in row))
+        return rows
 
 
 def wsrep(address: str, password: str, *, patience: float = 1.0) -> Wsrep:
-    """The wsrep status of a member; SqlError when it cannot be asked. Blocks."""
+    """Return a member's wsrep status; raise SqlError if the query fails. This call blocks."""
     return Wsrep({row[0]: row[1] for row in query(address, password, _STATUS, patience=patience)})
 
 

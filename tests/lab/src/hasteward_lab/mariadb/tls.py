@@ -42,23 +42,30 @@ def issued(names: Names) -> dict[str, dict[str, str]]:
     """
     cluster = names.cluster
     authority = Authority(f"{cluster}-ca")
-    stem = f"{names.namespace}.svc.cluster.local"
-    hosts = (f"{cluster}.{stem}", f"{cluster}-primary.{stem}", f"*.{names.internal}.{stem}", "localhost")
+    domain = f"{names.namespace}.svc.cluster.local"
+    hosts = (
+        f"{cluster}.{domain}",
+        f"{cluster}-primary.{domain}",
+        f"*.{names.internal}.{domain}",
+        "localhost",
+    )
     bundle = authority.pair.certificate.decode()
     return {
-        f"{cluster}-ca": _pair(authority.pair),
+        f"{cluster}-ca": _secret_fields(authority.pair),
         f"{cluster}-ca-bundle": {"ca.crt": bundle},
-        f"{cluster}-server-cert": _pair(authority.issue(hosts[0], hosts, peer=True)) | {"ca.crt": bundle},
-        f"{cluster}-client-cert": _pair(authority.issue(f"{cluster}-client", peer=True)) | {"ca.crt": bundle},
+        f"{cluster}-server-cert": _secret_fields(authority.issue(hosts[0], hosts, peer=True))
+        | {"ca.crt": bundle},
+        f"{cluster}-client-cert": _secret_fields(authority.issue(f"{cluster}-client", peer=True))
+        | {"ca.crt": bundle},
     }
 
 
-def _pair(pair: Pair) -> dict[str, str]:
+def _secret_fields(pair: Pair) -> dict[str, str]:
     return {"tls.crt": pair.certificate.decode(), "tls.key": pair.key.decode()}
 
 
 def environment(cluster: str) -> list[Object]:
-    """Environment variables for the certificate paths, and the peer name that a donor expects."""
+    """Return environment variables for the certificate paths and the peer name that a donor expects."""
     paths = {
         "CA_CERT": "ca.crt",
         "SERVER_CERT": "server.crt",
@@ -66,13 +73,15 @@ def environment(cluster: str) -> list[Object]:
         "CLIENT_CERT": "client.crt",
         "CLIENT_KEY": "client.key",
     }
-    rows = {"TLS_ENABLED": "true"} | {f"TLS_{key}_PATH": f"{FOLDER}/{file}" for key, file in paths.items()}
-    rows["WSREP_SST_OPT_REMOTE_AUTH"] = f"{cluster}-client:"
-    return [{"name": name, "value": value} for name, value in rows.items()]
+    variables = {"TLS_ENABLED": "true"} | {
+        f"TLS_{key}_PATH": f"{FOLDER}/{file}" for key, file in paths.items()
+    }
+    variables["WSREP_SST_OPT_REMOTE_AUTH"] = f"{cluster}-client:"
+    return [{"name": name, "value": value} for name, value in variables.items()]
 
 
 def volume(cluster: str) -> Object:
-    """What is mounted at `FOLDER`."""
+    """Build the projected volume of certificates and keys that is mounted at `FOLDER`."""
     sources = [
         {"secret": {"name": f"{cluster}-{secret}", "items": [{"key": key, "path": path}]}}
         for secret, key, path in _FILES
@@ -81,7 +90,7 @@ def volume(cluster: str) -> Object:
 
 
 def of_agent(folder: Path) -> ssl.SSLContext:
-    """The agent's TLS context, which requires a client certificate from the same CA."""
+    """Return the agent's TLS context, which requires a client certificate from the same CA."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder / "server.crt", folder / "server.key")
     context.load_verify_locations(folder / "ca.crt")
@@ -90,7 +99,10 @@ def of_agent(folder: Path) -> ssl.SSLContext:
 
 
 def of_operator(secret: Callable[[str, str], str], cluster: str) -> ssl.SSLContext:
-    """The operator's TLS context. It connects to pods by IP address, so host names are not checked."""
+    """Return the operator's TLS context. `secret(name, key)` reads a value of a Secret.
+
+    The operator connects to pods by IP address, so host names are not checked.
+    """
     context = ssl.create_default_context(cadata=secret(f"{cluster}-ca-bundle", "ca.crt"))
     context.check_hostname = False
     with tempfile.NamedTemporaryFile("w", suffix=".pem") as file:

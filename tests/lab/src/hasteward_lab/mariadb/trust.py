@@ -19,11 +19,11 @@ _USER = "mariadb-operator"
 #: namespace and name of the operator's service account, which agents trust
 OPERATOR = ("mariadb-operator", "mariadb-operator")
 _REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
-_PATIENCE = 5.0
+_TIMEOUT = 5.0
 
 
 def basic(password: str) -> str:
-    """The `Authorization` header for basic authentication."""
+    """Return the `Authorization` header for basic authentication."""
     return "Basic " + base64.b64encode(f"{_USER}:{password}".encode()).decode()
 
 
@@ -37,30 +37,31 @@ def by_token(given: str, account: Path) -> int:
     scheme, _, token = given.partition(" ")
     if scheme != "Bearer":
         return 401
-    trusted = ssl.create_default_context(cafile=str(account / "ca.crt"))
-    api = http.client.HTTPSConnection(GATEWAY, 443, timeout=_PATIENCE, context=trusted)
-    own = (account / "token").read_text(encoding="ascii")
+    context = ssl.create_default_context(cafile=str(account / "ca.crt"))
+    api = http.client.HTTPSConnection(GATEWAY, 443, timeout=_TIMEOUT, context=context)
+    own_token = (account / "token").read_text(encoding="ascii")
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-    heads = {"Authorization": f"Bearer {own}", "Content-Type": "application/json"}
+    headers = {"Authorization": f"Bearer {own_token}", "Content-Type": "application/json"}
     try:
-        api.request("POST", _REVIEWS, json.dumps(body), heads)
-        answer = api.getresponse()
-        told: Object = json.loads(answer.read())
+        api.request("POST", _REVIEWS, json.dumps(body), headers)
+        response = api.getresponse()
+        review: Object = json.loads(response.read())
     except OSError:
         return 401
     finally:
         api.close()
-    status = told.get("status") or {}
-    if answer.status >= 300 or not status.get("authenticated"):
+    status = review.get("status") or {}
+    if response.status >= 300 or not status.get("authenticated"):
         return 401
-    return 200 if status["user"]["username"] == "system:serviceaccount:{}:{}".format(*OPERATOR) else 403
+    operator_user = "system:serviceaccount:{}:{}".format(*OPERATOR)
+    return 200 if status["user"]["username"] == operator_user else 403
 
 
 def mount() -> Object:
-    """The mount of the service account volume, which the operator adds explicitly."""
+    """Build the mount of the service account volume, which the operator adds explicitly."""
     return {"name": "serviceaccount", "mountPath": automount.FOLDER}
 
 
 def volume() -> Object:
-    """The service account volume."""
+    """Build the service account volume."""
     return {"name": "serviceaccount", "projected": automount.sources()}

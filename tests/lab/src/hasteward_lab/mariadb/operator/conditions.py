@@ -10,7 +10,7 @@ Object = dict[str, Any]
 
 
 def set_condition(status: Object, kind: str, value: str, reason: str, message: str) -> None:
-    """Set a condition; its time changes with its value only."""
+    """Set a condition. `lastTransitionTime` changes only if the value changes."""
     rows = status.setdefault("conditions", [])
     row = {"type": kind, "status": value, "reason": reason, "message": message}
     for index, old in enumerate(rows):

@@ -21,9 +21,10 @@ Object = dict[str, Any]
 
 #: in dependency order
 KINDS = (DATABASES, USERS, GRANTS)
-_REQUEUE, _SOON = 30.0, 1.0
+_REQUEUE = 30.0
+_RETRY_DELAY = 1.0
 # Lower bounds for requeues: every pass writes, and every member has to apply that.
-_LEAST_REQUEUE, _LEAST = 10.0, 0.2
+_MIN_REQUEUE, _MIN_RETRY_DELAY = 10.0, 0.2
 
 
 class Declared:
@@ -32,75 +33,83 @@ class Declared:
     def __init__(self, desk: Desk) -> None:
         self._desk = desk
         self._wake = asyncio.Event()
-        desk.store.on_change(self._changed)
+        desk.store.on_change(self._on_change)
 
     async def run(self) -> None:
-        """Reconcile until the operator stops."""
+        """Reconcile until the operator stops, retrying sooner while any object is unfinished."""
         while True:
             self._wake.clear()
-            done = [await self._one(kind, item) for kind in KINDS for item in self._listed(kind)]
-            wait, least = (_REQUEUE, _LEAST_REQUEUE) if all(done) else (_SOON, _LEAST)
-            await woken(self._wake, max(wait * self._desk.scale, least))
+            done = []
+            for kind in KINDS:
+                for item in self._list_objects(kind):
+                    done.append(await self._reconcile_object(kind, item))
+            if all(done):
+                delay = max(_REQUEUE * self._desk.scale, _MIN_REQUEUE)
+            else:
+                delay = max(_RETRY_DELAY * self._desk.scale, _MIN_RETRY_DELAY)
+            await woken(self._wake, delay)
 
-    def _listed(self, kind: Resource) -> list[Object]:
+    def _list_objects(self, kind: Resource) -> list[Object]:
         return self._desk.store.listing(kind, self._desk.names.namespace)
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
         if event.resource in {*KINDS, SECRETS, STATEFUL_SETS}:
             self._wake.set()
 
-    async def _one(self, kind: Resource, item: Object) -> bool:
+    async def _reconcile_object(self, kind: Resource, item: Object) -> bool:
         """Reconcile one object; True if nothing is left to do."""
-        mariadb, wanted = self._desk.mariadb(), item["spec"]["mariaDbRef"]["name"]
-        if mariadb is not None and wanted != self._desk.names.cluster:
+        mariadb = self._desk.mariadb()
+        referenced_name = item["spec"]["mariaDbRef"]["name"]
+        if mariadb is not None and referenced_name != self._desk.names.cluster:
             mariadb = None
         if "deletionTimestamp" in item["metadata"]:
-            return await self._leave(kind, item, mariadb)
+            return await self._finalize(kind, item, mariadb)
         if mariadb is None:
-            text = f'mariadbs.k8s.mariadb.com "{wanted}" not found'
-            self._write(kind, item, lambda found: _failed(found, text))
+            message = f'mariadbs.k8s.mariadb.com "{referenced_name}" not found'
+            self._modify(kind, item, lambda stored: _mark_failed(stored, message))
             return False
-        if not self._healthy(mariadb):
+        if not self._are_all_pods_ready(mariadb):
             return False
         try:
-            await self._run(mariadb, await self._making(kind, item, mariadb))
+            await self._execute_all(mariadb, await self._apply_statements(kind, item, mariadb))
         except sql.SqlError as error:
-            text = f"Error creating {item['metadata']['name']}: {error}"
-            self._write(kind, item, lambda found: _failed(found, text))
+            message = f"Error creating {item['metadata']['name']}: {error}"
+            self._modify(kind, item, lambda stored: _mark_failed(stored, message))
             return False
-        self._write(kind, item, lambda found: _created(kind, found, item["spec"]))
+        self._modify(kind, item, lambda stored: _mark_created(kind, stored, item["spec"]))
         return True
 
-    async def _leave(self, kind: Resource, item: Object, mariadb: Object | None) -> bool:
-        """Finalize a deleted object: drop it from the server, unless cleanupPolicy or a missing MariaDB
-        prevents that.
+    async def _finalize(self, kind: Resource, item: Object, mariadb: Object | None) -> bool:
+        """Drop a deleted object from the server and remove its finalizer. Return False to be retried.
+
+        Nothing is dropped if cleanupPolicy forbids it, or if the MariaDB is gone or being deleted.
         """
         if mariadb is not None and "deletionTimestamp" not in mariadb["metadata"]:
-            if not self._healthy(mariadb):
+            if not self._are_all_pods_ready(mariadb):
                 return False
             if item["spec"].get("cleanupPolicy", "Delete") == "Delete":
                 try:
-                    await self._run(mariadb, await self._removing(kind, item, mariadb))
+                    await self._execute_all(mariadb, await self._drop_statements(kind, item, mariadb))
                 except sql.SqlError:
                     return False
-        self._write(kind, item, lambda found: _release(kind, found))
+        self._modify(kind, item, lambda stored: _remove_finalizer(kind, stored))
         return True
 
-    def _healthy(self, mariadb: Object) -> bool:
+    def _are_all_pods_ready(self, mariadb: Object) -> bool:
         ready = (self._desk.stateful_set() or {}).get("status", {}).get("readyReplicas", 0)
         return bool(ready == int(mariadb["spec"]["replicas"]))
 
-    def _write(self, kind: Resource, item: Object, change: Callable[[Object], None]) -> None:
+    def _modify(self, kind: Resource, item: Object, change: Callable[[Object], None]) -> None:
         meta = item["metadata"]
         self._desk.store.modify(kind, meta["namespace"], meta["name"], change)
 
     # --- statements -----------------------------------------------------------------------------------
 
-    async def _run(self, mariadb: Object, statements: list[str]) -> None:
+    async def _execute_all(self, mariadb: Object, statements: list[str]) -> None:
         for statement in statements:
-            await self._ask(mariadb, statement)
+            await self._query(mariadb, statement)
 
-    async def _ask(self, mariadb: Object, statement: str) -> list[tuple[str, ...]]:
+    async def _query(self, mariadb: Object, statement: str) -> list[tuple[str, ...]]:
         """Run a statement on the primary as root."""
         primary = mariadb.get("status", {}).get("currentPrimary") or self._desk.names.pod(0)
         address = self._desk.kubelet.address(self._desk.names.namespace, primary)
@@ -110,89 +119,103 @@ class Declared:
             sql.query, address, self._desk.password(mariadb), statement, patience=5.0
         )
 
-    async def _making(self, kind: Resource, item: Object, mariadb: Object) -> list[str]:
-        spec, name = item["spec"], item["spec"].get("name") or item["metadata"]["name"]
+    async def _apply_statements(self, kind: Resource, item: Object, mariadb: Object) -> list[str]:
+        """Return the SQL that brings the server in line with a Database, User or Grant object."""
+        spec = item["spec"]
+        name = spec.get("name") or item["metadata"]["name"]
         if kind is DATABASES:
-            how = f"CHARACTER SET {spec['characterSet']} COLLATE {spec['collate']}"
-            return [f"CREATE DATABASE IF NOT EXISTS {_name(name)} {how}"]
+            options = f"CHARACTER SET {spec['characterSet']} COLLATE {spec['collate']}"
+            return [f"CREATE DATABASE IF NOT EXISTS {_quote_identifier(name)} {options}"]
         if kind is USERS:
-            return await self._making_user(spec, name, mariadb)
-        asked, given = spec["privileges"], item.get("status", {}).get("currentPrivileges", [])
-        gone = [one for one in given if one not in asked]
-        revoke = [f"REVOKE {', '.join(gone)} ON {_place(spec)} FROM {_grantee(spec)}"] if gone else []
+            return await self._user_statements(spec, name, mariadb)
+        desired = spec["privileges"]
+        current = item.get("status", {}).get("currentPrivileges", [])
+        removed = [privilege for privilege in current if privilege not in desired]
+        statements = []
+        if removed:
+            statements.append(f"REVOKE {', '.join(removed)} ON {_grant_scope(spec)} FROM {_grantee(spec)}")
         option = " WITH GRANT OPTION" if spec["grantOption"] else ""
-        return [*revoke, f"GRANT {', '.join(asked)} ON {_place(spec)} TO {_grantee(spec)}{option}"]
+        statements.append(f"GRANT {', '.join(desired)} ON {_grant_scope(spec)} TO {_grantee(spec)}{option}")
+        return statements
 
-    async def _making_user(self, spec: Object, name: str, mariadb: Object) -> list[str]:
-        who, how = _account(name, spec), f"WITH MAX_USER_CONNECTIONS {spec['maxUserConnections']}"
+    async def _user_statements(self, spec: Object, name: str, mariadb: Object) -> list[str]:
+        """Return the SQL that creates or updates a user. A new user without a password is locked."""
+        account = _account(name, spec)
+        limits = f"WITH MAX_USER_CONNECTIONS {spec['maxUserConnections']}"
         reference = spec.get("passwordSecretKeyRef")
         if not reference:
-            if await self._there(mariadb, name, spec):
+            if await self._user_exists(mariadb, name, spec):
                 return []
-            made = f"CREATE USER IF NOT EXISTS {who} {how} ACCOUNT LOCK PASSWORD EXPIRE"
-            return [f"DROP USER IF EXISTS {who}", made]
+            create_locked = f"CREATE USER IF NOT EXISTS {account} {limits} ACCOUNT LOCK PASSWORD EXPIRE"
+            return [f"DROP USER IF EXISTS {account}", create_locked]
         password = self._desk.secret(reference["name"], reference["key"])
         if not password:
             raise sql.SqlError(f'error reading user password secret: Secret "{reference["name"]}" not found')
-        how = f"{who} IDENTIFIED BY {_text(password)} {how}"
-        if await self._there(mariadb, name, spec):
-            return [f"ALTER USER {how}"]
-        return [f"DROP USER IF EXISTS {who}", f"CREATE USER IF NOT EXISTS {how}"]
+        definition = f"{account} IDENTIFIED BY {_quote_literal(password)} {limits}"
+        if await self._user_exists(mariadb, name, spec):
+            return [f"ALTER USER {definition}"]
+        return [f"DROP USER IF EXISTS {account}", f"CREATE USER IF NOT EXISTS {definition}"]
 
-    async def _removing(self, kind: Resource, item: Object, mariadb: Object) -> list[str]:
-        spec, name = item["spec"], item["spec"].get("name") or item["metadata"]["name"]
+    async def _drop_statements(self, kind: Resource, item: Object, mariadb: Object) -> list[str]:
+        """Return the SQL that removes a Database, User or Grant from the server."""
+        spec = item["spec"]
+        name = item["spec"].get("name") or item["metadata"]["name"]
         if kind is DATABASES:
-            return [f"DROP DATABASE IF EXISTS {_name(name)}"]
+            return [f"DROP DATABASE IF EXISTS {_quote_identifier(name)}"]
         if kind is USERS:
             return [f"DROP USER IF EXISTS {_account(name, spec)}"]
-        if not await self._there(mariadb, spec["username"], spec):
+        if not await self._user_exists(mariadb, spec["username"], spec):
             return []
-        what = [*spec["privileges"], *(["GRANT OPTION"] if spec["grantOption"] else [])]
-        return [f"REVOKE {', '.join(what)} ON {_place(spec)} FROM {_grantee(spec)}"]
+        privileges = list(spec["privileges"])
+        if spec["grantOption"]:
+            privileges.append("GRANT OPTION")
+        return [f"REVOKE {', '.join(privileges)} ON {_grant_scope(spec)} FROM {_grantee(spec)}"]
 
-    async def _there(self, mariadb: Object, name: str, spec: Object) -> bool:
-        where = f"user = {_text(name)} AND host = {_text(spec.get('host') or '%')}"
-        asked = f"SELECT 1 FROM mysql.user WHERE {where}"  # noqa: S608 - quoted above
-        return bool(await self._ask(mariadb, asked))
+    async def _user_exists(self, mariadb: Object, name: str, spec: Object) -> bool:
+        where = f"user = {_quote_literal(name)} AND host = {_quote_literal(spec.get('host') or '%')}"
+        query = f"SELECT 1 FROM mysql.user WHERE {where}"  # noqa: S608 - quoted above
+        return bool(await self._query(mariadb, query))
 
 
-def _mark(kind: Resource) -> str:
+def _finalizer_name(kind: Resource) -> str:
     return f"{kind.kind.lower()}.{kind.group}/finalizer"
 
 
-def _release(kind: Resource, item: Object) -> None:
-    held = item["metadata"].get("finalizers", [])
-    item["metadata"]["finalizers"] = [one for one in held if one != _mark(kind)]
+def _remove_finalizer(kind: Resource, item: Object) -> None:
+    finalizers = item["metadata"].get("finalizers", [])
+    item["metadata"]["finalizers"] = [name for name in finalizers if name != _finalizer_name(kind)]
 
 
-def _failed(item: Object, text: str) -> None:
+def _mark_failed(item: Object, text: str) -> None:
     conditions.ready(item.setdefault("status", {}), "False", "Failed", text)
 
 
-def _created(kind: Resource, item: Object, spec: Object) -> None:
-    status, mark = item.setdefault("status", {}), _mark(kind)
+def _mark_created(kind: Resource, item: Object, spec: Object) -> None:
+    """Mark an object as Ready, add its finalizer, and record the privileges that a Grant has given."""
+    status = item.setdefault("status", {})
+    finalizer = _finalizer_name(kind)
     conditions.ready(status, "True", "Created", "Created")
     if kind is GRANTS:
         status["currentPrivileges"] = list(spec["privileges"])
-    if mark not in item["metadata"].get("finalizers", []):
-        item["metadata"]["finalizers"] = [*item["metadata"].get("finalizers", []), mark]
+    if finalizer not in item["metadata"].get("finalizers", []):
+        item["metadata"]["finalizers"] = [*item["metadata"].get("finalizers", []), finalizer]
 
 
-def _text(word: str) -> str:
+def _quote_literal(word: str) -> str:
     return "'" + word.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
-def _name(word: str) -> str:
+def _quote_identifier(word: str) -> str:
     return word if word == "*" else "`" + word.replace("`", "``") + "`"
 
 
 def _account(name: str, spec: Object) -> str:
-    return f"{_text(name)}@{_text(spec.get('host') or '%')}"
+    return f"{_quote_literal(name)}@{_quote_literal(spec.get('host') or '%')}"
 
 
 def _grantee(spec: Object) -> str:
     return _account(spec["username"], spec)
 
 
-def _place(spec: Object) -> str:
-    return f"{_name(spec['database'])}.{_name(spec['table'])}"
+def _grant_scope(spec: Object) -> str:
+    return f"{_quote_identifier(spec['database'])}.{_quote_identifier(spec['table'])}"

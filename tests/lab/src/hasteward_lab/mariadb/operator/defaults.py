@@ -27,17 +27,19 @@ _UNITS = {"h": "hours", "m": "minutes", "s": "seconds", "ms": "milliseconds"}
 
 
 def defaulted(name: str, spec: Object, image: str, operator_image: str) -> Object:
-    """The spec with all defaults filled in."""
-    own = copy.deepcopy(spec)
-    own.setdefault("image", image)
-    own.setdefault("port", PORT)
-    own.setdefault("rootPasswordSecretKeyRef", {"name": f"{name}-root", "key": "password", "generate": True})
-    own.setdefault("myCnfConfigMapKeyRef", {"name": f"{name}-config", "key": "my.cnf"})
-    own.setdefault("updateStrategy", {}).setdefault("type", "ReplicasFirstPrimaryLast")
-    own.setdefault("tls", {"enabled": True})
-    galera = own.setdefault("galera", {})
+    """Return a copy of a MariaDB's spec with all defaults filled in."""
+    result = copy.deepcopy(spec)
+    result.setdefault("image", image)
+    result.setdefault("port", PORT)
+    result.setdefault(
+        "rootPasswordSecretKeyRef", {"name": f"{name}-root", "key": "password", "generate": True}
+    )
+    result.setdefault("myCnfConfigMapKeyRef", {"name": f"{name}-config", "key": "my.cnf"})
+    result.setdefault("updateStrategy", {}).setdefault("type", "ReplicasFirstPrimaryLast")
+    result.setdefault("tls", {"enabled": True})
+    galera = result.setdefault("galera", {})
     if not galera.get("enabled"):
-        return own
+        return result
     galera.setdefault("sst", "mariabackup")
     galera.setdefault("availableWhenDonor", False)
     galera.setdefault("galeraLibPath", LIBRARY)
@@ -64,18 +66,20 @@ def defaulted(name: str, spec: Object, image: str, operator_image: str) -> Objec
         for key, value in _RECOVERY.items():
             recovery.setdefault(key, value)
     galera.setdefault("config", {}).setdefault("reuseStorageVolume", False)
-    return own
+    return result
 
 
 def seconds(text: str) -> float:
     """Parse a duration such as `5m` or `1h30m` into seconds."""
-    rows = re.findall(r"(\d+(?:\.\d+)?)(ms|h|m|s)", text)
-    return sum((dt.timedelta(**{_UNITS[unit]: float(n)}) for n, unit in rows), dt.timedelta()).total_seconds()
+    total = dt.timedelta()
+    for amount, unit in re.findall(r"(\d+(?:\.\d+)?)(ms|h|m|s)", text):
+        total += dt.timedelta(**{_UNITS[unit]: float(amount)})
+    return total.total_seconds()
 
 
 def least_size(recovery: Object, replicas: int) -> int:
-    """`minClusterSize`, a number or a share of the replicas, rounded up."""
-    given = str(recovery.get("minClusterSize", 1))
-    if given.endswith("%"):
-        return math.ceil(replicas * float(given[:-1]) / 100)
-    return int(given)
+    """Return `minClusterSize` as a number of members. A percentage of the replicas is rounded up."""
+    setting = str(recovery.get("minClusterSize", 1))
+    if setting.endswith("%"):
+        return math.ceil(replicas * float(setting[:-1]) / 100)
+    return int(setting)

@@ -25,12 +25,13 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-_ASKED = aiohttp.ClientTimeout(total=2.0)
-CONFLICT, NOT_FOUND = 409, 404
+_AGENT_TIMEOUT = aiohttp.ClientTimeout(total=2.0)
+CONFLICT = 409
+NOT_FOUND = 404
 
 
 class Desk:
-    """Reads and writes around one MariaDB."""
+    """The operator's client for one MariaDB: its Kubernetes objects, agents and servers."""
 
     def __init__(self, store: Store, kubelet: Kubelet, names: Names, level: Level, scale: float) -> None:
         self.store = store
@@ -40,32 +41,36 @@ class Desk:
         self.scale = scale
 
     def mariadb(self) -> Object | None:
-        """The MariaDB as it is now."""
+        """Return the current MariaDB object, or None if it does not exist."""
         return self.store.find(MARIADBS, self.names.namespace, self.names.cluster)
 
     def maker(self, mariadb: Object) -> Maker:
-        """The factory for the MariaDB's objects."""
+        """Return the factory for the MariaDB's objects."""
         return Maker(mariadb, self.level.version)
 
     def stateful_set(self) -> Object | None:
-        """Its StatefulSet."""
+        """Return the MariaDB's StatefulSet, or None if it does not exist."""
         return self.store.find(STATEFUL_SETS, self.names.namespace, self.names.cluster)
 
     def pods(self) -> list[Object]:
-        """The members' pods by ordinal, without Job pods; ValueError if a foreign pod has their labels."""
-        wanted = self.names.labels.items()
-        found = [
+        """Return the members' pods sorted by ordinal, without the pods of Jobs.
+
+        Raise ValueError if a pod has the members' labels but no ordinal below `spec.replicas`.
+        """
+        selector = self.names.labels.items()
+        pods = [
             pod
             for pod in self.store.listing(PODS, self.names.namespace)
-            if wanted <= (pod["metadata"].get("labels") or {}).items()
+            if selector <= (pod["metadata"].get("labels") or {}).items()
             and "job-name" not in pod["metadata"]["labels"]
         ]
-        replicas = int((self.mariadb() or {"spec": {"replicas": 0}})["spec"]["replicas"])
-        for pod in found:
+        mariadb = self.mariadb()
+        replicas = int(mariadb["spec"]["replicas"]) if mariadb else 0
+        for pod in pods:
             name = pod["metadata"]["name"]
             if ordinal(name) >= replicas:
                 raise ValueError(f"invalid Pod name: {name}")
-        return sorted(found, key=lambda pod: ordinal(pod["metadata"]["name"]))
+        return sorted(pods, key=lambda pod: ordinal(pod["metadata"]["name"]))
 
     def status(self, change: Callable[[Object], None]) -> None:
         """Change the status without a resourceVersion check, as a merge patch does."""
@@ -83,9 +88,9 @@ class Desk:
 
     def event(self, kind: str, reason: str, message: str) -> None:
         """Record an Event on the MariaDB."""
-        found = self.mariadb()
-        if found is not None:
-            events.record(self.store, found, kind, reason, message, component="galera")
+        mariadb = self.mariadb()
+        if mariadb is not None:
+            events.record(self.store, mariadb, kind, reason, message, component="galera")
 
     def ensure(self, resource: Resource, body: Object) -> None:
         """Create an object if it is not there."""
@@ -104,18 +109,19 @@ class Desk:
                 raise
 
     def secret(self, name: str, key: str) -> str:
-        """A value of a Secret; empty when it is not there."""
-        found = self.store.find(SECRETS, self.names.namespace, name) or {}
-        return base64.b64decode(found.get("data", {}).get(key, "")).decode()
+        """Return a decoded value of a Secret, or "" if the Secret or the key is missing."""
+        secret = self.store.find(SECRETS, self.names.namespace, name) or {}
+        return base64.b64decode(secret.get("data", {}).get(key, "")).decode()
 
     def password(self, mariadb: Object) -> str:
-        """Root's password as the Secret has it."""
+        """Return root's password from its Secret."""
         reference = mariadb["spec"]["rootPasswordSecretKeyRef"]
         return self.secret(reference["name"], reference["key"])
 
     async def wsrep(self, pod: str, mariadb: Object) -> sql.Wsrep | None:
-        """A pod's wsrep status; None if it is unreachable."""
-        address, password = self.kubelet.address(self.names.namespace, pod), self.password(mariadb)
+        """Return a pod's wsrep status, or None if the server cannot be queried."""
+        address = self.kubelet.address(self.names.namespace, pod)
+        password = self.password(mariadb)
         if address is None:
             return None
         try:
@@ -128,25 +134,29 @@ class Desk:
         address = self.kubelet.address(self.names.namespace, pod)
         if address is None:
             raise OSError("no route to host")
-        found = self.mariadb()
-        if found is None:
+        mariadb = self.mariadb()
+        if mariadb is None:
             raise OSError("the MariaDB is gone")
-        maker = self.maker(found)
+        maker = self.maker(mariadb)
         if auth := maker.password:
-            shown = trust.basic(self.secret(auth["name"], auth["key"]))
+            authorization = trust.basic(self.secret(auth["name"], auth["key"]))
         else:
-            shown = f"Bearer {self.kubelet.issue(*trust.OPERATOR)}"
+            authorization = f"Bearer {self.kubelet.issue(*trust.OPERATOR)}"
         secure = maker.secure
         scheme = "https" if secure else "http"
         context = tls.of_operator(self.secret, self.names.cluster) if secure else True
         try:
             async with (
-                aiohttp.ClientSession(timeout=_ASKED, headers={"Authorization": shown}) as session,
+                aiohttp.ClientSession(
+                    timeout=_AGENT_TIMEOUT, headers={"Authorization": authorization}
+                ) as session,
                 session.request(
                     method, f"{scheme}://{address}:{AGENT_PORT}{path}", json=body, ssl=context
-                ) as answer,
+                ) as response,
             ):
-                text = await answer.text()
-                return answer.status, (await answer.json(content_type=None) if text else {})
+                text = await response.text()
+                if not text:
+                    return response.status, {}
+                return response.status, await response.json(content_type=None)
         except (aiohttp.ClientError, TimeoutError) as error:
             raise OSError(str(error) or "context deadline exceeded") from None

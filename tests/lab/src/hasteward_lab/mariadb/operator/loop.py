@@ -20,23 +20,25 @@ if TYPE_CHECKING:
     from hasteward_lab.mariadb.operator.reconcile import Pass
 
 _WATCHED = (MARIADBS, STATEFUL_SETS, PODS, JOBS, SECRETS)
-_LEAST_WAIT, _LEAST_GAP, _RESYNC = 0.2, 0.05, 10.0
+_MIN_WAIT = 0.2
+_DEBOUNCE = 0.05
+_RESYNC = 10.0
 
 
 class Loop:
     """Runs the reconcile loop and the monitor; stopping it cancels them wherever they are."""
 
-    def __init__(self, desk: Desk, one: Pass) -> None:
+    def __init__(self, desk: Desk, reconcile_pass: Pass) -> None:
         self._desk = desk
-        self._pass = one
+        self._pass = reconcile_pass
         self._declared = Declared(desk)
         self._wake = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
-        desk.store.on_change(self._changed)
+        desk.store.on_change(self._on_change)
 
     @property
     def is_up(self) -> bool:
-        """Say whether the operator runs."""
+        """Whether the operator is running."""
         return bool(self._tasks)
 
     def up(self) -> None:
@@ -44,37 +46,39 @@ class Loop:
         if not self._tasks:
             loop = asyncio.get_running_loop()
             self._tasks = [
-                loop.create_task(self._guarded(self._passes)),
-                loop.create_task(self._guarded(Monitor(self._desk).run)),
-                loop.create_task(self._guarded(self._declared.run)),
+                loop.create_task(self._keep_running(self._reconcile_forever)),
+                loop.create_task(self._keep_running(Monitor(self._desk).run)),
+                loop.create_task(self._keep_running(self._declared.run)),
             ]
 
     async def down(self) -> None:
-        """Kill it."""
+        """Stop the operator by cancelling its tasks, even in the middle of a pass."""
         tasks, self._tasks = self._tasks, []
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _guarded(self, work: Callable[[], Awaitable[None]]) -> None:
+    async def _keep_running(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run `work` forever, restarting it when it returns or fails on an invalid object."""
         while True:
             try:
                 await work()
             except (ApiError, OSError, RuntimeError, KeyError, ValueError):
                 # A test may have written invalid objects; log the error and retry.
                 traceback.print_exc()
-            await asyncio.sleep(_LEAST_WAIT)
+            await asyncio.sleep(_MIN_WAIT)
 
-    async def _passes(self) -> None:
+    async def _reconcile_forever(self) -> None:
+        """Run a reconcile pass whenever a watched object changes or the requeue delay has passed."""
         while True:
             self._wake.clear()
-            due = await self._pass.run()
-            wait = _RESYNC if due is None else max(due * self._desk.scale, _LEAST_WAIT)
+            requeue_after = await self._pass.run()
+            wait = _RESYNC if requeue_after is None else max(requeue_after * self._desk.scale, _MIN_WAIT)
             await woken(self._wake, wait)
             # Debounce a burst of events.
-            await asyncio.sleep(_LEAST_GAP)
+            await asyncio.sleep(_DEBOUNCE)
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
         item = event.after or event.before or {}
         if (
             event.resource in _WATCHED

@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-_LEAST = 0.2
+_MIN_INTERVAL = 0.2
 # A cluster needs a few seconds to re-form by itself, regardless of `time_scale`.
-_LEAST_PATIENCE = 5.0
+_MIN_HEALTHY_TIMEOUT = 5.0
 
 
 class Monitor:
@@ -31,19 +31,20 @@ class Monitor:
     async def run(self) -> None:
         """Monitor until the operator stops."""
         while True:
-            found = self._desk.mariadb()
-            wait = 10.0
-            if found is not None and self._watches(found):
-                wait = seconds(found["spec"]["galera"]["recovery"].get("clusterMonitorInterval", "10s"))
-                await self._check(found)
-            await asyncio.sleep(max(wait * self._desk.scale, _LEAST))
+            mariadb = self._desk.mariadb()
+            interval = 10.0
+            if mariadb is not None and self._should_monitor(mariadb):
+                interval = seconds(mariadb["spec"]["galera"]["recovery"].get("clusterMonitorInterval", "10s"))
+                await self._check(mariadb)
+            await asyncio.sleep(max(interval * self._desk.scale, _MIN_INTERVAL))
 
-    def _watches(self, mariadb: Object) -> bool:
-        item = self._desk.stateful_set() or {"metadata": {}}
-        marks = item["metadata"].get("annotations") or {}
+    def _should_monitor(self, mariadb: Object) -> bool:
+        """Return whether the cluster has formed, has recovery enabled, and is not already in recovery."""
+        stateful_set = self._desk.stateful_set() or {"metadata": {}}
+        annotations = stateful_set["metadata"].get("annotations") or {}
         galera = mariadb["spec"].get("galera", {})
         return bool(
-            {MARIADB, GALERA} <= set(marks)
+            {MARIADB, GALERA} <= set(annotations)
             and galera.get("enabled")
             and galera.get("recovery", {}).get("enabled")
             and configured(mariadb)
@@ -53,17 +54,17 @@ class Monitor:
     async def _check(self, mariadb: Object) -> None:
         """Set GaleraReady=False unless one check passes before the deadline.
 
-        A ready pod that refuses the login ends the check without a verdict.
+        A ready pod that refuses the login ends the check and leaves the status unchanged.
         """
-        limit = seconds(mariadb["spec"]["galera"]["recovery"].get("clusterHealthyTimeout", "30s"))
-        deadline = time.monotonic() + max(limit * self._desk.scale, _LEAST_PATIENCE)
+        timeout = seconds(mariadb["spec"]["galera"]["recovery"].get("clusterHealthyTimeout", "30s"))
+        deadline = time.monotonic() + max(timeout * self._desk.scale, _MIN_HEALTHY_TIMEOUT)
         while True:
-            well = await self._well(mariadb)
-            if well is not False:
+            is_healthy = await self._is_healthy(mariadb)
+            if is_healthy is not False:
                 return
             if time.monotonic() > deadline:
                 break
-            await asyncio.sleep(max(self._desk.scale, _LEAST))
+            await asyncio.sleep(max(self._desk.scale, _MIN_INTERVAL))
         self._desk.event("Warning", "GaleraClusterNotHealthy", "Galera cluster is not healthy")
 
         def change(status: Object) -> None:
@@ -72,19 +73,23 @@ class Monitor:
 
         self._desk.status(change)
 
-    async def _well(self, mariadb: Object) -> bool | None:
-        item = self._desk.stateful_set()
-        if item is None:
+    async def _is_healthy(self, mariadb: Object) -> bool | None:
+        """Return whether the cluster has `minClusterSize` members, or None if that cannot be determined.
+
+        The first ready pod that answers decides. A cluster without ready pods is unhealthy.
+        """
+        stateful_set = self._desk.stateful_set()
+        if stateful_set is None:
             return None
-        if not item.get("status", {}).get("readyReplicas"):
+        if not stateful_set.get("status", {}).get("readyReplicas"):
             return False
         try:
             ready = [pod["metadata"]["name"] for pod in self._desk.pods() if is_ready(pod)]
         except ValueError:
             return None
-        least = least_size(mariadb["spec"]["galera"]["recovery"], int(mariadb["spec"]["replicas"]))
+        min_size = least_size(mariadb["spec"]["galera"]["recovery"], int(mariadb["spec"]["replicas"]))
         for pod in ready:
-            seen = await self._desk.wsrep(pod, mariadb)
-            if seen is not None:
-                return seen.size >= least
+            wsrep = await self._desk.wsrep(pod, mariadb)
+            if wsrep is not None:
+                return wsrep.size >= min_size
         return None

@@ -15,39 +15,51 @@ class NoSourceError(Exception):
 
 
 def choose(recovery: Object, pods: list[str], level: Level) -> tuple[str, Object]:
-    """Choose the source pod and its position. No version compares UUIDs between pods."""
-    states, found = recovery.get("state") or {}, recovery.get("recovered") or {}
-    if not _complete(states, found, pods, level):
+    """Return the pod to bootstrap from and its position, or raise NoSourceError.
+
+    The highest seqno wins, except that older operator versions take the first pod that is safe to bootstrap.
+    No version compares UUIDs between pods.
+    """
+    states = recovery.get("state") or {}
+    recovered = recovery.get("recovered") or {}
+    if not _can_choose(states, recovered, pods, level):
         raise NoSourceError("recovery status not completed")
     if not level.skips_empty:
         for pod in pods:
             if states.get(pod, {}).get("safeToBootstrap"):
                 return pod, states[pod]
     best: tuple[str, Object] | None = None
+    highest_seqno = 0
     for pod in pods:
-        if level.skips_empty and (_empty(states.get(pod)) or _empty(found.get(pod))):
+        if level.skips_empty and (_is_empty(states.get(pod)) or _is_empty(recovered.get(pod))):
             continue
-        for row in (states.get(pod), found.get(pod)):
-            # Ties go to the highest ordinal.
-            if row and row["seqno"] >= 0 and (best is None or row["seqno"] >= best[1]["seqno"]):
-                best = pod, row
+        for position in (states.get(pod), recovered.get(pod)):
+            # Ties go to the highest ordinal. An unknown position (-1) never wins.
+            if position and position["seqno"] >= highest_seqno:
+                best = pod, position
+                highest_seqno = position["seqno"]
     if best is None:
         raise NoSourceError("bootstrap source not found")
     return best
 
 
-def _complete(states: Object, found: Object, pods: list[str], level: Level) -> bool:
+def _can_choose(states: Object, recovered: Object, pods: list[str], level: Level) -> bool:
+    """Return whether enough is known to choose a source.
+
+    Either a pod is safe to bootstrap, or every pod has a seqno or is empty, and not all are empty.
+    """
     for state in states.values():
         if state["safeToBootstrap"] and (state["seqno"] >= 0 or not level.skips_empty):
             return True
-    skipped = [pod for pod in pods if _empty(found.get(pod))]
-    known = [pod for pod in pods if _seqno(states, pod) >= 0 or _seqno(found, pod) >= 0 or pod in skipped]
-    return len(known) == len(pods) and len(skipped) < len(pods)
+    empty = [pod for pod in pods if _is_empty(recovered.get(pod))]
+    known = [pod for pod in pods if _seqno(states, pod) >= 0 or _seqno(recovered, pod) >= 0 or pod in empty]
+    return len(known) == len(pods) and len(empty) < len(pods)
 
 
-def _empty(row: Object | None) -> bool:
-    return row is not None and row["uuid"] == ZERO and row["seqno"] == -1
+def _is_empty(position: Object | None) -> bool:
+    """Return whether a position belongs to a member without data."""
+    return position is not None and position["uuid"] == ZERO and position["seqno"] == -1
 
 
-def _seqno(rows: Object, pod: str) -> int:
-    return int(rows.get(pod, {}).get("seqno", -1))
+def _seqno(positions: Object, pod: str) -> int:
+    return int(positions.get(pod, {}).get("seqno", -1))

@@ -24,32 +24,38 @@ class Status:
         self._desk = desk
 
     def run(self, mariadb: Object) -> None:
-        """The Status phase. It writes only Ready while suspended, and not even that during recovery."""
-        self._desk.status(lambda status: self._change(status, mariadb))
+        """Update the MariaDB's status.
 
-    def _change(self, status: Object, mariadb: Object) -> None:
+        While the MariaDB is suspended, only Ready is written. Otherwise Ready is left alone during recovery.
+        """
+        self._desk.status(lambda status: self._refresh(status, mariadb))
+
+    def _refresh(self, status: Object, mariadb: Object) -> None:
+        """Update `status` in place from the spec, the StatefulSet and root's Secret."""
         spec = mariadb["spec"]
         if spec.get("suspend"):
             conditions.ready(status, "False", "Suspended", "Suspended")
             return
-        item = self._desk.stateful_set() or {}
-        told = item.get("status", {})
-        ready = int(told.get("readyReplicas", 0))
+        stateful_set = self._desk.stateful_set() or {}
+        stateful_set_status = stateful_set.get("status", {})
+        ready = int(stateful_set_status.get("readyReplicas", 0))
         if ready:
             status["replicas"] = ready
         else:
             status.pop("replicas", None)
         status.setdefault("replication", {})
-        status.setdefault("defaultVersion", ".".join(spec["image"].rsplit(":", 1)[-1].split(".")[:2]))
+        image_tag = spec["image"].rsplit(":", 1)[-1]
+        major_minor = ".".join(image_tag.split(".")[:2])
+        status.setdefault("defaultVersion", major_minor)
         if "currentPrimary" not in status:
             self.primary(status, int(spec["galera"]["primary"]["podIndex"]))
         password = self._desk.password(mariadb)
         if password:
             status["rootPasswordHash"] = hashlib.sha256(password.encode()).hexdigest()
-        self._updated(status, told)
-        if condition({"status": status}, "GaleraReady") == "False" or not item:
+        self._set_updated_condition(status, stateful_set_status)
+        if condition({"status": status}, "GaleraReady") == "False" or not stateful_set:
             return
-        existing = int(told.get("replicas", 0))
+        existing = int(stateful_set_status.get("replicas", 0))
         if existing and ready == existing and condition({"status": status}, "GaleraReady") == "True":
             conditions.ready(status, "True", "StatefulSetReady", "Running")
         else:
@@ -61,13 +67,13 @@ class Status:
         status["currentPrimaryPodIndex"] = number
 
     def secondaries(self, primary: int) -> None:
-        """The EndpointSlice of the Service without a selector."""
+        """Write the EndpointSlice of the `-secondary` Service, which has no selector."""
         names = self._desk.names
         try:
             pods = self._desk.pods()
         except ValueError:
             return
-        rows = [
+        endpoints = [
             {"addresses": [pod["status"]["podIP"]], "conditions": {"ready": is_ready(pod)}}
             for pod in pods
             if ordinal(pod["metadata"]["name"]) != primary and pod.get("status", {}).get("podIP")
@@ -75,7 +81,7 @@ class Status:
         name = f"{names.cluster}-secondary"
         content = {
             "addressType": "IPv4",
-            "endpoints": rows,
+            "endpoints": endpoints,
             "ports": [{"name": "mariadb", "port": PORT, "protocol": "TCP"}],
         }
         labels = {"kubernetes.io/service-name": name}
@@ -85,14 +91,15 @@ class Status:
         else:
             self._desk.store.modify(SLICES, names.namespace, name, lambda item: item.update(content))
 
-    def _updated(self, status: Object, told: Object) -> None:
+    def _set_updated_condition(self, status: Object, stateful_set_status: Object) -> None:
+        """Set the Updated condition according to whether all pods run the StatefulSet's latest revision."""
         try:
             pods = self._desk.pods()
         except ValueError:
             return
-        revision = told.get("updateRevision")
-        labels = [pod["metadata"]["labels"].get("controller-revision-hash") for pod in pods]
-        if pods and revision and set(labels) == {revision}:
+        revision = stateful_set_status.get("updateRevision")
+        pod_revisions = [pod["metadata"]["labels"].get("controller-revision-hash") for pod in pods]
+        if pods and revision and set(pod_revisions) == {revision}:
             conditions.set_condition(status, "Updated", "True", "Updated", "Updated")
         elif condition({"status": status}, "Updated") == "True":
             conditions.set_condition(status, "Updated", "False", "PendingUpdate", "Pending update")
