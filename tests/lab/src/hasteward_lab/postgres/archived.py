@@ -1,4 +1,4 @@
-"""For tests: a lab whose Cluster has a WAL archive and a base backup."""
+"""Test helpers for a lab whose Cluster has a WAL archive and a base backup."""
 
 from __future__ import annotations
 
@@ -19,7 +19,11 @@ _PLUGIN = {"plugins": [{"name": PLUGIN, "isWALArchiver": True, "parameters": {"b
 
 @contextmanager
 def archived_lab(*, plugin: bool = False, spec: Object | None = None, **more: Any) -> Iterator[Lab]:
-    """Start such a lab, with one member unless `more` (for `Lab.up`) says otherwise."""
+    """Start a lab whose Cluster has a WAL archive and a base backup.
+
+    `plugin` selects the Barman Cloud plugin instead of the built-in `barmanObjectStore`. `more` is passed to
+    `Lab.up`; the default is one member.
+    """
     options: Object = {"members": 1, "volume_size": "512Mi", **more}
     with Lab.up(spec=merge(_PLUGIN if plugin else _IN_CLUSTER, spec or {}), **options) as lab:
         base_backup(lab)
@@ -27,7 +31,7 @@ def archived_lab(*, plugin: bool = False, spec: Object | None = None, **more: An
 
 
 def archive_folder(lab: Lab) -> Path:
-    """The Cluster's archive on this machine: `wals/NAME` and `base/ID/`."""
+    """Return the host path of the Cluster's archive, which holds `wals/NAME` and `base/ID/`."""
     return lab.state.object_store / BUCKET / lab.cluster
 
 
@@ -50,7 +54,7 @@ def base_backup(lab: Lab, target: str = "primary") -> Object:
 
 
 def switch_wal(lab: Lab) -> Path:
-    """End the primary's segment, wait until it is archived, and return its file there."""
+    """Finish the primary's WAL segment, wait until it is archived, and return the archived file."""
     name = lab.psql(lab.primary, "SELECT pg_walfile_name(pg_switch_wal() - 1)")
     path = archive_folder(lab) / "wals" / name
     lab.wait(path.exists, 90)

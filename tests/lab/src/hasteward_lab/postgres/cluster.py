@@ -70,21 +70,21 @@ class PostgresCluster:
         self, lab: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes, image: Image | None = None
     ) -> None:
         self._lab = lab
-        self._patience = _READY_WITHIN * max(1.0, lab.time_scale * 10)
+        self._step_timeout = _READY_WITHIN * max(1.0, lab.time_scale * 10)
         self._store = store
         self._kubelet = kubelet
         self._volumes = volumes
         self._level = level.level(lab.level)
         self._certificates = config.Certificates.make(lab.cluster, lab.namespace)
         self._token = secrets.token_urlsafe(16)
-        told = {
+        manager_settings = {
             "scale": lab.time_scale,
             "level": self._level.flags(),
             "fsync": lab.fsync,
             "hash": objects.OPERATOR_HASH,
             "version": self._level.version,
         }
-        self._door = Door(store, lab.namespace, lab.cluster, self._token, told)
+        self._door = Door(store, lab.namespace, lab.cluster, self._token, manager_settings)
         self._image = image or self._build_image()
         # This Cluster and those that clients recover from an archive, by namespace and name.
         self._clusters = {(lab.namespace, lab.cluster): self}
@@ -94,12 +94,12 @@ class PostgresCluster:
         self._poller = Poller(self._certificates)
         self._owned_objects = OwnedObjects(self._desk, self.maker)
         self._admission = Admission()
-        self._loop = self._operator()
+        self._loop = self._build_operator()
         self._backups = Backups(self._desk, self._loop, kubelet, lab.time_scale)
         self._schedules = Scheduler(self._desk, self._loop)
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """The operator's control endpoints, by path under `/lab/`."""
+        """Return the operator's control endpoints, by path under `/lab/`."""
 
         async def operator(body: Object) -> Object:
             self._admission.up = bool(body.get("up", True) or body.get("webhooks"))
@@ -113,7 +113,7 @@ class PostgresCluster:
         return {"operator": operator}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """The operator's admission webhooks."""
+        """Return the operator's admission webhooks."""
         return self._admission.webhooks()
 
     async def create(self, say: Say) -> None:
@@ -122,50 +122,56 @@ class PostgresCluster:
         spec = objects.default_spec(self._lab.members, self._image.name, self._lab.volume_size)
         self._create_objects(objects.merge(spec, self._lab.spec))
         members = int(self._cluster()["spec"]["instances"])
-        first, *rest = [f"{self._lab.cluster}-{serial}" for serial in range(1, members + 1)]
-        say(f"setting up the primary {first}")
-        self._status("Setting up primary", f"Creating primary instance {first}", first)
-        await self._make(first, "initdb")
-        await self._until_ready(first)
-        self._label(first)
-        if rest:
-            say(f"cloning {' and '.join(rest)} from {first}")
+        primary, *replicas = [f"{self._lab.cluster}-{serial}" for serial in range(1, members + 1)]
+        say(f"setting up the primary {primary}")
+        self._write_status("Setting up primary", f"Creating primary instance {primary}", primary)
+        await self._create_instance(primary, "initdb")
+        await self._wait_until_ready(primary)
+        self._set_role_labels(primary)
+        if replicas:
+            say(f"cloning {' and '.join(replicas)} from {primary}")
             # Publish the names first, so that the primary creates the slots before the replicas start.
-            self._status("Creating a new replica", instanceNames=[first, *rest])
-            await self._until_reachable()
+            self._write_status("Creating a new replica", instanceNames=[primary, *replicas])
+            await self._wait_until_reachable()
             # The operator joins replicas one at a time; do it in parallel to start the lab faster.
-            await asyncio.gather(*(self._make(member, "join") for member in rest))
-            await asyncio.gather(*(self._until_ready(member) for member in rest))
+            await asyncio.gather(*(self._create_instance(member, "join") for member in replicas))
+            await asyncio.gather(*(self._wait_until_ready(member) for member in replicas))
         if not self._level.serial_reuse:
-            self._status("Creating a new replica", latestGeneratedNode=members)
+            self._write_status("Creating a new replica", latestGeneratedNode=members)
         self._kubelet.hurried = False
         self._loop.up()
 
     async def settled(self) -> None:
         """Wait for the operator's first healthy pass, and till every replica streams."""
-        async with asyncio.timeout(self._patience):
+        async with asyncio.timeout(self._step_timeout):
             while self._cluster()["status"].get("phase") != HEALTHY:  # noqa: ASYNC110 - no event to wait on
                 await asyncio.sleep(0.02)
-            while not await self._all_stream():  # noqa: ASYNC110 - no event to wait on
+            while not await self._are_all_streaming():  # noqa: ASYNC110 - no event to wait on
                 await asyncio.sleep(0.1)
 
-    async def _all_stream(self) -> bool:
+    async def _are_all_streaming(self) -> bool:
+        """Return whether the primary reports every other active pod as streaming."""
         view = self._desk.look()
         reports = await self._poller.ask(view.active_pods) if view else []
-        rows = (reports[0].said or {}).get("replicationInfo", []) if reports else []
-        return len([row for row in rows if row["state"] == "streaming"]) >= len(reports) - 1
+        if not reports:
+            return True
+        primary_status = reports[0].said or {}
+        streaming = [row for row in primary_status.get("replicationInfo", []) if row["state"] == "streaming"]
+        return len(streaming) >= len(reports) - 1
 
     async def follow(self) -> None:
         """Run the operator until the lab stops."""
         async with asyncio.TaskGroup() as tasks:
-            self._store.on_change(lambda event: self._notice(event, tasks))
+            self._store.on_change(lambda event: self._on_change(event, tasks))
             await asyncio.gather(self._loop.run(), self._backups.run(), self._schedules.run())
 
-    def _notice(self, event: Event, tasks: asyncio.TaskGroup) -> None:
+    def _on_change(self, event: Event, tasks: asyncio.TaskGroup) -> None:
         """Give a new Cluster with `bootstrap.recovery` an operator, which idles once the Cluster is gone."""
         if event.resource != CLUSTERS or event.before or not event.after:
             return
-        namespace, name = key = event.after["metadata"]["namespace"], event.after["metadata"]["name"]
+        namespace = event.after["metadata"]["namespace"]
+        name = event.after["metadata"]["name"]
+        key = (namespace, name)
         if key in self._clusters or "recovery" not in event.after.get("spec", {}).get("bootstrap", {}):
             return
         lab = replace(self._lab, namespace=namespace, cluster=name)
@@ -176,11 +182,12 @@ class PostgresCluster:
         tasks.create_task(cluster._serve())
 
     async def _serve(self) -> None:
+        """Run the operator and the backup controller of a Cluster that is recovered from an archive."""
         await self._door.open()
         await asyncio.gather(self._loop.run(), self._backups.run())
 
     def maker(self, cluster: Object) -> objects.Maker:
-        """The object factory for the current Cluster; also registers its image with the kubelet."""
+        """Return the object factory for the Cluster, and register the Cluster's image with the kubelet."""
         name = str(cluster["spec"].get("imageName") or self._image.name)
         if "imageCatalogRef" in cluster["spec"]:
             name = f"{self._image.name}-catalog"
@@ -189,8 +196,8 @@ class PostgresCluster:
         return objects.Maker(cluster, name, int(major) if major.isdigit() else 0, self._level.version)
 
     def _build_image(self) -> Image:
-        """The image of a database pod: this machine's PostgreSQL and the instance manager."""
-        python, prefix = package.interpreter()
+        """Build the image of a database pod: this machine's PostgreSQL and the instance manager."""
+        python, python_prefix = package.interpreter()
         with tempfile.TemporaryDirectory() as folder:
             manager = package.build(Path(folder), python)
 
@@ -204,9 +211,11 @@ class PostgresCluster:
 
         binaries = self._lab.postgres_bin
         major = Path(binaries).parent.name.removeprefix("postgresql-")
-        own = str(Path(binaries).parent)
+        postgres_prefix = str(Path(binaries).parent)
         binds = tuple(
-            folder for folder in (own, prefix) if folder is not None and not folder.startswith("/usr/")
+            folder
+            for folder in (postgres_prefix, python_prefix)
+            if folder is not None and not folder.startswith("/usr/")
         )
         name = f"ghcr.io/cloudnative-pg/postgresql:{major if major.isdigit() else 'local'}"
         buckets = Mount(StateDir(self._volumes.root.parents[1]).object_store, str(OBJECT_STORE))
@@ -215,8 +224,9 @@ class PostgresCluster:
             name, "postgres", 26, (binaries,), binds, prepare, hidden=_NOT_IN_IMAGE, mounts=(buckets,)
         )
 
-    def _operator(self) -> Loop:
-        desk, scale = self._desk, self._lab.time_scale
+    def _build_operator(self) -> Loop:
+        desk = self._desk
+        scale = self._lab.time_scale
         parts = Parts(
             desk,
             self._level,
@@ -236,7 +246,9 @@ class PostgresCluster:
         if not self._volumes.path(self._lab.namespace, claim).exists():
             self._volumes.provision(self._lab.namespace, claim, size)
 
-    def _status(self, phase: str, reason: str = "", primary: str = "", **more: Any) -> None:
+    def _write_status(self, phase: str, reason: str = "", primary: str = "", **more: Any) -> None:
+        """Write the phase and the fields in `more` to the status. `primary`, if given, is the new target."""
+
         def change(status: Object) -> None:
             set_phase(status, phase, reason)
             status.update(more)
@@ -248,7 +260,9 @@ class PostgresCluster:
         self._desk.write_status(view, change)
 
     def _create_objects(self, spec: Object) -> None:
-        lab, store = self._lab, self._store
+        """Create the namespaces, the nodes, the Cluster, and the Secrets and other objects that it owns."""
+        lab = self._lab
+        store = self._store
         for name in ("default", "kube-system", lab.namespace):
             if not store.find(NAMESPACES, "", name):
                 body = {"metadata": {"name": name}, "status": {"phase": "Active"}}
@@ -266,7 +280,9 @@ class PostgresCluster:
 
     def _make_secrets(self, cluster: Object) -> None:
         """Create the Secrets, and hand the first instance the SQL that sets their passwords."""
-        lab, desk, maker = self._lab, self._desk, self.maker(cluster)
+        lab = self._lab
+        desk = self._desk
+        maker = self.maker(cluster)
         if "recovery" in cluster["spec"].get("bootstrap", {}):
             self._door.initial_sql = list(_passwords_after_recovery(desk, maker))
         else:
@@ -276,14 +292,17 @@ class PostgresCluster:
             self._door.initial_sql = initial_sql(passwords)
             if self._level.connect_revoked:
                 self._door.initial_sql += _REVOKE_CONNECT
-        held = self._certificates
-        for name, pair in (("server", held.server), ("replication", held.replication)):
+        certificates = self._certificates
+        for name, pair in (("server", certificates.server), ("replication", certificates.replication)):
             fields = {"tls.crt": pair.certificate.decode(), "tls.key": pair.key.decode()}
             desk.create(SECRETS, objects.tls_secret(maker, f"{lab.cluster}-{name}", fields))
-        fields = {"ca.crt": held.authority.certificate.decode(), "ca.key": held.authority.key.decode()}
+        fields = {
+            "ca.crt": certificates.authority.certificate.decode(),
+            "ca.key": certificates.authority.key.decode(),
+        }
         desk.create(SECRETS, objects.tls_secret(maker, f"{lab.cluster}-ca", fields))
 
-    async def _make(self, member: str, role: str) -> None:
+    async def _create_instance(self, member: str, role: str) -> None:
         """Initialize an instance's volumes and start its pod, skipping the Job during lab startup."""
         maker = self.maker(self._cluster())
         self._instances.make_claims(maker, member)
@@ -293,20 +312,19 @@ class PostgresCluster:
         pod = objects.pod(maker, member)
         job = objects.job(maker, member, role)["spec"]
         command = job["template"]["spec"]["containers"][0]["command"]
-        for left in reversed(
-            range(job["backoffLimit"] + 1)
-        ):  # retry as the Job would: a clone can lose its connection to the primary
+        # Retry as the Job would: a clone can lose its connection to the primary.
+        for retries_left in reversed(range(job["backoffLimit"] + 1)):
             try:
                 await self._kubelet.run_once(pod, f"{member}-{role}", command)
                 break
             except RuntimeError:
-                if not left:
+                if not retries_left:
                     raise
         view = self._desk.look()
         assert view is not None
         self._instances.start(view, member)
 
-    def _label(self, member: str) -> None:
+    def _set_role_labels(self, member: str) -> None:
         view = self._desk.look()
         assert view is not None
         for resource in (PODS, CLAIMS):
@@ -314,48 +332,52 @@ class PostgresCluster:
             if item:
                 set_role(self._desk, resource, item, role_of(view, item))
 
-    async def _until_reachable(self) -> None:
+    async def _wait_until_reachable(self) -> None:
         """Wait until the `-rw` Service has an endpoint."""
-        async with asyncio.timeout(self._patience):
+        async with asyncio.timeout(self._step_timeout):
             while True:
                 name = f"{self._lab.cluster}-rw"
-                found = self._store.find(ENDPOINTS, self._lab.namespace, name) or {}
-                if any(row.get("addresses") for row in found.get("subsets", [])):
+                endpoints = self._store.find(ENDPOINTS, self._lab.namespace, name) or {}
+                if any(subset.get("addresses") for subset in endpoints.get("subsets", [])):
                     return
                 await asyncio.sleep(0.02)
 
-    async def _until_ready(self, member: str) -> None:
+    async def _wait_until_ready(self, member: str) -> None:
         namespace = self._lab.namespace
         try:
-            async with asyncio.timeout(self._patience):
+            async with asyncio.timeout(self._step_timeout):
                 while not is_ready(self._store.find(PODS, namespace, member) or {}):  # noqa: ASYNC110 - polled
                     await asyncio.sleep(0.02)
         except TimeoutError:
             path = self._kubelet.log_file(namespace, member, previous=False)
-            said = path.read_text(encoding="utf-8", errors="replace")[-2000:] if path else "nothing"
-            raise RuntimeError(f"{member} did not become ready; its log: {said}") from None
+            log_tail = path.read_text(encoding="utf-8", errors="replace")[-2000:] if path else "nothing"
+            raise RuntimeError(f"{member} did not become ready; its log: {log_tail}") from None
 
 
 def _passwords_after_recovery(desk: Desk, maker: objects.Maker) -> Iterator[str]:
-    """SQL that sets the new Cluster's passwords. A Secret that is named but missing changes none."""
+    """Yield the SQL that sets a recovered Cluster's passwords, generating Secrets that the spec omits.
+
+    If the spec names a Secret that does not exist, that user's password stays unchanged.
+    """
     spec = maker.cluster["spec"]
     recovery = spec["bootstrap"]["recovery"]
-    users = [("app", application(recovery)[1], recovery.get("secret"))]
+    _, owner = application(recovery)
+    users = [("app", owner, recovery.get("secret"))]
     if spec.get("enableSuperuserAccess"):
         users.insert(0, ("superuser", "postgres", spec.get("superuserSecret")))
     else:
         yield "ALTER ROLE postgres PASSWORD NULL"
-    for kind, user, named in users:
-        if not named:
+    for kind, user, secret_ref in users:
+        if not secret_ref:
             desk.create(SECRETS, objects.user_secret(maker, kind, user, secrets.token_urlsafe(24)))
-        if found := desk.store.find(
-            SECRETS, desk.namespace, named["name"] if named else f"{desk.name}-{kind}"
-        ):
-            yield f'ALTER ROLE "{user}" PASSWORD $p${base64.b64decode(found["data"]["password"]).decode()}$p$'
+        secret_name = secret_ref["name"] if secret_ref else f"{desk.name}-{kind}"
+        if secret := desk.store.find(SECRETS, desk.namespace, secret_name):
+            password = base64.b64decode(secret["data"]["password"]).decode()
+            yield f'ALTER ROLE "{user}" PASSWORD $p${password}$p$'
 
 
 def initial_sql(passwords: dict[str, str]) -> list[str]:
-    """The roles, rights and database of a new cluster."""
+    """Return the SQL that creates the roles, privileges and database of a new cluster."""
     functions = (
         "pg_ls_dir(text, boolean, boolean)",
         "pg_stat_file(text, boolean)",

@@ -28,7 +28,7 @@ class Certificates:
         return cls(authority.pair, server, authority.issue(REPLICATION_USER), operator)
 
     def write(self, scratch: Path) -> None:
-        """Write them into a pod's scratch volume, where its server expects them."""
+        """Write the certificates and keys into a pod's scratch volume, where its server expects them."""
         folder = scratch / "controller/certificates"
         folder.mkdir(parents=True, exist_ok=True)
         files = {
@@ -46,9 +46,13 @@ class Certificates:
 
 
 def service_names(cluster: str, namespace: str) -> list[str]:
-    """Every name under which a service of the cluster is reached."""
+    """Return all DNS names of the cluster's Services."""
     suffixes = ("", f".{namespace}", f".{namespace}.svc", f".{namespace}.svc.cluster.local")
-    return [f"{cluster}-{service}{suffix}" for service in ("rw", "r", "ro") for suffix in suffixes]
+    names = []
+    for service in ("rw", "r", "ro"):
+        for suffix in suffixes:
+            names.append(f"{cluster}-{service}{suffix}")
+    return names
 
 
 def write_handshake(scratch: Path, host: str, port: int, token: str) -> None:

@@ -17,18 +17,18 @@ if TYPE_CHECKING:
 _TRIES = 20
 
 
-def _path(lab: Lab) -> str:
+def _cluster_path(lab: Lab) -> str:
     return f"/apis/postgresql.cnpg.io/v1/namespaces/{lab.namespace}/clusters/{lab.cluster}"
 
 
-def _patch(lab: Lab, path: str, body: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
+def _patch(lab: Lab, path: str, build_patch: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
     """Patch with a resourceVersion precondition, retrying on conflict."""
     for attempt in range(_TRIES):
         cluster = lab.cluster_object()
-        wanted = body(cluster)
-        wanted.setdefault("metadata", {})["resourceVersion"] = cluster["metadata"]["resourceVersion"]
+        patch = build_patch(cluster)
+        patch.setdefault("metadata", {})["resourceVersion"] = cluster["metadata"]["resourceVersion"]
         try:
-            lab.client.call("PATCH", path, wanted)
+            lab.client.call("PATCH", path, patch)
         except LabError as error:
             if "has been modified" not in str(error) or attempt == _TRIES - 1:
                 raise
@@ -46,40 +46,53 @@ def promote(lab: Lab, pod: str) -> None:
         "phase": "Switchover in progress",
         "phaseReason": f"Switching over to {pod}",
     }
-    _patch(lab, f"{_path(lab)}/status", lambda _cluster: {"status": dict(status)})
+    _patch(lab, f"{_cluster_path(lab)}/status", lambda _cluster: {"status": dict(status)})
 
 
 def restart(lab: Lab, pod: str) -> None:
-    """Do what the plugin's restart does: a replica's pod is deleted, a primary restarts in place."""
+    """Restart as `kubectl cnpg restart` does.
+
+    A replica's pod is deleted, and a primary restarts in place. An empty `pod` restarts the whole cluster.
+    """
     if not pod:
         annotate(lab, {RESTARTED: micro()})
     elif pod == lab.primary:
         status = {"phase": IN_PLACE, "phaseReason": "Requested by the user"}
-        _patch(lab, f"{_path(lab)}/status", lambda _cluster: {"status": dict(status)})
+        _patch(lab, f"{_cluster_path(lab)}/status", lambda _cluster: {"status": dict(status)})
     else:
         lab.delete_pod(pod)
 
 
 def annotate(lab: Lab, annotations: Mapping[str, str | None]) -> None:
-    """Set or take away annotations of the Cluster."""
-    _patch(lab, _path(lab), lambda _cluster: {"metadata": {"annotations": dict(annotations)}})
+    """Set annotations of the Cluster. A value of None removes the annotation."""
+    _patch(lab, _cluster_path(lab), lambda _cluster: {"metadata": {"annotations": dict(annotations)}})
 
 
-def _write(lab: Lab, change: Callable[[frozenset[str]], frozenset[str]]) -> None:
+def _update_fencing(lab: Lab, change: Callable[[frozenset[str]], frozenset[str]]) -> None:
+    """Apply `change` to the set of fenced instances, removing the annotation if the result is empty."""
+
     def body(cluster: dict[str, Any]) -> dict[str, Any]:
         names = sorted(change(fenced_names(cluster)))
         return {"metadata": {"annotations": {ANNOTATION: json.dumps(names) if names else None}}}
 
-    _patch(lab, _path(lab), body)
+    _patch(lab, _cluster_path(lab), body)
 
 
 def fence(lab: Lab, pod: str) -> None:
     """Add an instance to the fencing annotation; does nothing if all are already fenced."""
-    _write(lab, lambda names: names if ALL in names else (frozenset({ALL}) if pod == ALL else names | {pod}))
+
+    def change(names: frozenset[str]) -> frozenset[str]:
+        if ALL in names:
+            return names
+        if pod == ALL:
+            return frozenset({ALL})
+        return names | {pod}
+
+    _update_fencing(lab, change)
 
 
 def unfence(lab: Lab, pod: str) -> None:
-    """Remove an instance from the fencing annotation; LabError for a single one while `*` is set."""
+    """Unfence an instance, or all with `*`. Raise LabError for a single instance while `*` is set."""
 
     def change(names: frozenset[str]) -> frozenset[str]:
         if pod == ALL:
@@ -88,4 +101,4 @@ def unfence(lab: Lab, pod: str) -> None:
             raise LabError("all instances are fenced: end that first")
         return names - {pod}
 
-    _write(lab, change)
+    _update_fencing(lab, change)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 
 from hasteward_lab.state import LabError
 
@@ -35,7 +35,7 @@ class Level:
     connect_revoked: bool = False
 
     def flags(self) -> dict[str, bool]:
-        """The flags alone, for an instance manager."""
+        """Return the boolean flags by name, for an instance manager."""
         return {name: value for name, value in asdict(self).items() if isinstance(value, bool)}
 
 
@@ -57,26 +57,26 @@ LEVELS = {
     "1.26": Level("1.26.3"),
     "1.27": _1_27,
     "1.28": _1_28,
-    "1.29": Level(**{**asdict(_1_28), "version": "1.29.2"}),
+    "1.29": replace(_1_28, version="1.29.2"),
     "1.30": _1_30,
-    "1.31": Level(
-        **{
-            **asdict(_1_30),
-            "version": "1.31.0",
-            "rewind_retries": True,
-            "startup_ok_rejecting": True,
-            "unrecoverable_any_state": True,
-            "bootstrap_in_pod": True,
-            "fences_diverged": True,
-            "passes_fences": True,
-            "connect_revoked": True,
-        }
+    "1.31": replace(
+        _1_30,
+        version="1.31.0",
+        rewind_retries=True,
+        startup_ok_rejecting=True,
+        unrecoverable_any_state=True,
+        bootstrap_in_pod=True,
+        fences_diverged=True,
+        passes_fences=True,
+        connect_revoked=True,
     ),
 }
 
 
 def level(name: str) -> Level:
-    """Look up an operator version; LabError lists the supported ones."""
+    """Return the behaviour of an operator version; raise LabError if the lab does not emulate that
+    version.
+    """
     try:
         return LEVELS[name]
     except KeyError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -44,7 +45,7 @@ class Maker:
         return str(self.cluster["metadata"]["namespace"])
 
     def owner(self, *, block: bool) -> list[Object]:
-        """The owner reference to the Cluster."""
+        """Return `ownerReferences` that point to the Cluster. `block` sets blockOwnerDeletion."""
         reference = {
             "apiVersion": API_VERSION,
             "kind": "Cluster",
@@ -55,7 +56,7 @@ class Maker:
         return [{**reference, "blockOwnerDeletion": True} if block else reference]
 
     def labels(self, instance: str) -> dict[str, str]:
-        """The labels a pod, a claim and a job share."""
+        """Return the labels that an instance's pod, PVCs and Job share."""
         return {
             **self.cluster["spec"].get("inheritedMetadata", {}).get("labels", {}),
             "cnpg.io/cluster": self.name,
@@ -68,19 +69,19 @@ class Maker:
         }
 
     def annotations(self, instance: str, **more: str) -> dict[str, str]:
-        """The annotations a pod and a claim share."""
+        """Return the annotations that an instance's pod and PVCs share, plus `more`."""
         own = {"cnpg.io/nodeSerial": str(serial_of(instance)), "cnpg.io/operatorVersion": self.version}
         return {**own, **more}
 
 
 def serial_of(instance: str) -> int:
-    """The number at the end of an instance's name; 0 when there is none."""
+    """Return the number at the end of an instance's name, or 0 if there is none."""
     tail = instance.rsplit("-", 1)[-1]
     return int(tail) if tail.isdigit() else 0
 
 
 def cluster(name: str, namespace: str, spec: Object) -> Object:
-    """The Cluster."""
+    """Build a Cluster object."""
     return {
         "apiVersion": API_VERSION,
         "kind": "Cluster",
@@ -90,7 +91,7 @@ def cluster(name: str, namespace: str, spec: Object) -> Object:
 
 
 def default_spec(members: int, image: str, volume_size: str) -> Object:
-    """The default spec of the lab's Cluster."""
+    """Return the default spec of the lab's Cluster."""
     return {
         "instances": members,
         "imageName": image,
@@ -124,7 +125,7 @@ def merge(base: Object, wish: Mapping[str, Any]) -> Object:
 
 
 def claim_names(cluster: Object, instance: str) -> list[str]:
-    """The claims of an instance: data, plus WAL and tablespaces if configured."""
+    """Return the names of an instance's PVCs: data, plus WAL and tablespaces if configured."""
     spec = cluster["spec"]
     names = [instance]
     if spec.get("walStorage"):
@@ -133,23 +134,23 @@ def claim_names(cluster: Object, instance: str) -> list[str]:
 
 
 def in_names(tablespace: str) -> str:
-    """A tablespace name, normalized for use in claim and volume names."""
+    """Normalize a tablespace's name for use in the names of PVCs and volumes."""
     first = "1" if tablespace.startswith("_") else tablespace[:1]
     return (first + tablespace[1:]).translate({ord("$"): "-", ord("_"): "-"}).lower()
 
 
 def claims(maker: Maker, instance: str) -> list[Object]:
-    """The claims of an instance."""
+    """Build an instance's PVCs: data, plus WAL and tablespaces if configured."""
     spec = maker.cluster["spec"]
-    rows = [_claim(maker, instance, instance, "PG_DATA", spec["storage"])]
+    pvcs = [_claim(maker, instance, instance, "PG_DATA", spec["storage"])]
     if spec.get("walStorage"):
-        rows.append(_claim(maker, instance, f"{instance}-wal", "PG_WAL", spec["walStorage"]))
-    for row in spec.get("tablespaces") or []:
-        name = f"{instance}-tbs-{in_names(row['name'])}"
-        found = _claim(maker, instance, name, "PG_TABLESPACE", row["storage"])
-        found["metadata"]["labels"]["cnpg.io/tablespaceName"] = row["name"]
-        rows.append(found)
-    return rows
+        pvcs.append(_claim(maker, instance, f"{instance}-wal", "PG_WAL", spec["walStorage"]))
+    for tablespace in spec.get("tablespaces") or []:
+        name = f"{instance}-tbs-{in_names(tablespace['name'])}"
+        pvc = _claim(maker, instance, name, "PG_TABLESPACE", tablespace["storage"])
+        pvc["metadata"]["labels"]["cnpg.io/tablespaceName"] = tablespace["name"]
+        pvcs.append(pvc)
+    return pvcs
 
 
 def _claim(maker: Maker, instance: str, name: str, role: str, storage: Object) -> Object:
@@ -175,50 +176,52 @@ def _claim(maker: Maker, instance: str, name: str, role: str, storage: Object) -
 
 
 def pod(maker: Maker, instance: str) -> Object:
-    """The pod of an instance; its role labels come later."""
+    """Build an instance's pod. The operator adds the role labels later."""
     command = [MANAGER, "instance", "run", "--status-port-tls", "--log-level=info"]
     container = _container(maker, instance, "postgres", command)
     spec = maker.cluster["spec"]
     for kind, path in (("startup", "/startupz"), ("readiness", "/readyz"), ("liveness", "/healthz")):
         request = {"path": path, "port": 8000, "scheme": "HTTPS"}
-        container[f"{kind}Probe"] = {"httpGet": request, **_probe(spec, kind)}
-    shape = {
+        container[f"{kind}Probe"] = {"httpGet": request, **_probe_timings(spec, kind)}
+    pod_spec = {
         **_pod_spec(maker, instance, container),
         "hostname": instance,
         "restartPolicy": "Always",
         "terminationGracePeriodSeconds": int(spec.get("stopDelay", 1800)),
     }
     if sidecars := sidecar.containers(maker.cluster):
-        shape["initContainers"] = sidecars
-    told = {"cnpg.io/podSpec": json.dumps(shape, separators=(",", ":"))}
-    asked = (maker.cluster["metadata"].get("annotations") or {}).get(RESTARTED)
-    if asked:
-        told[RESTARTED] = asked
+        pod_spec["initContainers"] = sidecars
+    annotations = {"cnpg.io/podSpec": json.dumps(pod_spec, separators=(",", ":"))}
+    restart_requested_at = (maker.cluster["metadata"].get("annotations") or {}).get(RESTARTED)
+    if restart_requested_at:
+        annotations[RESTARTED] = restart_requested_at
     return {
         "metadata": {
             "name": instance,
             "namespace": maker.namespace,
             "labels": {**maker.labels(instance), "cnpg.io/podRole": "instance"},
-            "annotations": maker.annotations(instance, **told),
+            "annotations": maker.annotations(instance, **annotations),
             "ownerReferences": maker.owner(block=True),
         },
-        "spec": shape,
+        "spec": pod_spec,
     }
 
 
-def _probe(spec: Object, kind: str) -> Object:
-    """A probe's timings: the operator's defaults, overridden by `spec.probes`."""
-    wished = (spec.get("probes") or {}).get(kind) or {}
-    numbers = {**_PROBE, **{key: value for key, value in wished.items() if key in _PROBE}}
-    if kind == "startup" and "failureThreshold" not in wished:
-        numbers["failureThreshold"] = max(
-            -(-int(spec.get("startDelay", 3600)) // numbers["periodSeconds"]), 1
-        )
-    return numbers
+def _probe_timings(spec: Object, kind: str) -> Object:
+    """Return a probe's timings: the operator's defaults, overridden by `spec.probes`.
+
+    By default, the startup probe may fail for `startDelay` seconds.
+    """
+    overrides = (spec.get("probes") or {}).get(kind) or {}
+    timings = {**_PROBE, **{key: value for key, value in overrides.items() if key in _PROBE}}
+    if kind == "startup" and "failureThreshold" not in overrides:
+        start_delay = int(spec.get("startDelay", 3600))
+        timings["failureThreshold"] = max(math.ceil(start_delay / timings["periodSeconds"]), 1)
+    return timings
 
 
 def bootstrapping_pod(maker: Maker, instance: str, role: str) -> Object:
-    """The pod of a new instance, whose last init container fills the volumes."""
+    """Build the pod of a new instance, whose last init container fills the volumes."""
     body = pod(maker, instance)
     container = _container(maker, instance, BOOTSTRAP_CONTAINER, _bootstrap_command(maker, role))
     del container["ports"]
@@ -234,10 +237,13 @@ def _bootstrap_command(maker: Maker, role: str) -> list[str]:
 
 
 def job(maker: Maker, instance: str, role: str) -> Object:
-    """The job that fills an instance's volumes; its pods share labels with the instance's own."""
+    """Build the Job that fills an instance's volumes. `role` is initdb, join or full-recovery.
+
+    The Job's pods share labels with the instance's pod.
+    """
     command = _bootstrap_command(maker, role)
     labels = {**maker.labels(instance), "cnpg.io/jobRole": role}
-    shape = {
+    pod_spec = {
         **_pod_spec(maker, instance, _container(maker, instance, role, command)),
         "restartPolicy": "Never",
     }
@@ -252,7 +258,7 @@ def job(maker: Maker, instance: str, role: str) -> Object:
             "backoffLimit": 6,
             "completions": 1,
             "parallelism": 1,
-            "template": {"metadata": {"labels": labels}, "spec": shape},
+            "template": {"metadata": {"labels": labels}, "spec": pod_spec},
         },
     }
 
@@ -260,7 +266,7 @@ def job(maker: Maker, instance: str, role: str) -> Object:
 def _pod_spec(maker: Maker, instance: str, container: Object) -> Object:
     volumes: list[Object] = [
         {"name": name, "persistentVolumeClaim": {"claimName": claim}}
-        for name, claim, _ in _volumes(maker.cluster, instance)
+        for name, claim, _ in _pvc_volumes(maker.cluster, instance)
     ]
     volumes += [
         {"name": "scratch-data", "emptyDir": {}},
@@ -274,17 +280,17 @@ def _pod_spec(maker: Maker, instance: str, container: Object) -> Object:
     }
 
 
-def _volumes(cluster: Object, instance: str) -> list[tuple[str, str, str]]:
-    """The volumes that are claims: name, claim and where it is mounted."""
+def _pvc_volumes(cluster: Object, instance: str) -> list[tuple[str, str, str]]:
+    """Return the volume name, PVC name and mount path of each of an instance's PVCs."""
     spec = cluster["spec"]
-    rows = [("pgdata", instance, "/var/lib/postgresql/data")]
+    volumes = [("pgdata", instance, "/var/lib/postgresql/data")]
     if spec.get("walStorage"):
-        rows.append(("pg-wal", f"{instance}-wal", "/var/lib/postgresql/wal"))
-    for row in spec.get("tablespaces") or []:
-        name = in_names(row["name"])
-        place = f"/var/lib/postgresql/tablespaces/{row['name']}"
-        rows.append((f"tbs-{name}", f"{instance}-tbs-{name}", place))
-    return rows
+        volumes.append(("pg-wal", f"{instance}-wal", "/var/lib/postgresql/wal"))
+    for tablespace in spec.get("tablespaces") or []:
+        name = in_names(tablespace["name"])
+        mount_path = f"/var/lib/postgresql/tablespaces/{tablespace['name']}"
+        volumes.append((f"tbs-{name}", f"{instance}-tbs-{name}", mount_path))
+    return volumes
 
 
 def _container(maker: Maker, instance: str, name: str, command: list[str]) -> Object:
@@ -298,7 +304,7 @@ def _container(maker: Maker, instance: str, name: str, command: list[str]) -> Ob
         "PGHOST": "/controller/run",
         "TMPDIR": "/controller/tmp",
     }
-    mounts = [{"name": name, "mountPath": path} for name, _, path in _volumes(maker.cluster, instance)]
+    mounts = [{"name": name, "mountPath": path} for name, _, path in _pvc_volumes(maker.cluster, instance)]
     return {
         "name": name,
         "image": maker.image,
@@ -321,7 +327,7 @@ def _container(maker: Maker, instance: str, name: str, command: list[str]) -> Ob
 
 
 def user_secret(maker: Maker, kind: str, user: str, password: str) -> Object:
-    """The secret of a database user."""
+    """Build the Secret with a database user's credentials. `kind` is `app` or `superuser`."""
     host = f"{maker.name}-rw"
     database = "*" if kind == "superuser" else "app"
     address = f"{user}:{password}@{host}"
@@ -347,7 +353,7 @@ def user_secret(maker: Maker, kind: str, user: str, password: str) -> Object:
 
 
 def tls_secret(maker: Maker, name: str, fields: dict[str, str]) -> Object:
-    """A secret with certificates."""
+    """Build a Secret that holds a certificate and its key."""
     return _secret(maker, name, fields, "kubernetes.io/tls" if "tls.crt" in fields else "Opaque")
 
 

@@ -12,7 +12,7 @@ _RBAC = "rbac.authorization.k8s.io"
 
 
 def meta(maker: Maker, name: str = "") -> Object:
-    """Metadata for an owned object, named after the cluster by default."""
+    """Build the metadata of an owned object, which is named after the cluster by default."""
     return {
         "name": name or maker.name,
         "namespace": maker.namespace,
@@ -22,7 +22,7 @@ def meta(maker: Maker, name: str = "") -> Object:
 
 
 def services(maker: Maker) -> list[Object]:
-    """The three services."""
+    """Build the Services `-rw` (the primary), `-ro` (the replicas) and `-r` (all instances)."""
     own = {"cnpg.io/cluster": maker.name}
     selectors = {
         "rw": {**own, "cnpg.io/instanceRole": "primary"},
@@ -40,12 +40,12 @@ def services(maker: Maker) -> list[Object]:
 
 
 def account(maker: Maker) -> Object:
-    """The account the instances run as."""
+    """Build the ServiceAccount of the instances."""
     return {"metadata": meta(maker)}
 
 
 def role(maker: Maker) -> Object:
-    """The instance manager's Role: watch its Cluster, write its status, read its Secrets."""
+    """Build the Role that lets an instance manager watch its Cluster, write the status and read Secrets."""
     name = maker.name
     secrets = [f"{name}-{suffix}" for suffix in ("app", "ca", "replication", "server", "superuser")]
     group = "postgresql.cnpg.io"
@@ -69,31 +69,36 @@ def _rule(group: str, resource: str, verbs: str, names: list[str] | None = None)
 
 
 def binding(maker: Maker) -> Object:
-    """The RoleBinding of the instances' service account."""
+    """Build the RoleBinding of the instances' ServiceAccount."""
     subject = {"kind": "ServiceAccount", "name": maker.name, "namespace": maker.namespace}
     reference = {"apiGroup": _RBAC, "kind": "Role", "name": maker.name}
     return {"metadata": meta(maker), "subjects": [subject], "roleRef": reference}
 
 
 def budgets(maker: Maker) -> list[Object]:
-    """The PodDisruptionBudgets: one for the primary, and one for replicas from three instances on."""
+    """Build the PodDisruptionBudgets for the primary and, with three or more instances, for the replicas.
+
+    There are none if they are disabled, or if a single instance is in a node maintenance window.
+    """
     spec = maker.cluster["spec"]
     members = int(spec["instances"])
     window = spec.get("nodeMaintenanceWindow") or {}
-    moving = window.get("inProgress") and window.get("reusePVC", True) and members == 1
-    if not spec.get("enablePDB", True) or moving:
+    is_single_in_maintenance = window.get("inProgress") and window.get("reusePVC", True) and members == 1
+    if not spec.get("enablePDB", True) or is_single_in_maintenance:
         return []
-    rows = [_budget(maker, f"{maker.name}-primary", 1, "primary")]
-    return [_budget(maker, maker.name, members - 2, "replica"), *rows] if members > 2 else rows
+    primary_budget = _budget(maker, f"{maker.name}-primary", 1, "primary")
+    if members > 2:
+        return [_budget(maker, maker.name, members - 2, "replica"), primary_budget]
+    return [primary_budget]
 
 
 def quorum(maker: Maker) -> list[Object]:
-    """The FailoverQuorum object, if the Cluster enables quorum failover."""
+    """Return a list with the FailoverQuorum object, or [] if quorum failover is off."""
     synchronous = maker.cluster["spec"].get("postgresql", {}).get("synchronous") or {}
     return [{"metadata": meta(maker)}] if synchronous.get("failoverQuorum") else []
 
 
-def _budget(maker: Maker, name: str, least: int, role_wanted: str) -> Object:
-    wanted = {"cnpg.io/cluster": maker.name, "cnpg.io/instanceRole": role_wanted}
-    spec = {"minAvailable": least, "selector": {"matchLabels": wanted}}
+def _budget(maker: Maker, name: str, min_available: int, instance_role: str) -> Object:
+    labels = {"cnpg.io/cluster": maker.name, "cnpg.io/instanceRole": instance_role}
+    spec = {"minAvailable": min_available, "selector": {"matchLabels": labels}}
     return {"metadata": meta(maker, name), "spec": spec}

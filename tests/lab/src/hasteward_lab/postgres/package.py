@@ -22,25 +22,27 @@ _DEBIAN = "/usr/bin/python3"
 
 
 def interpreter() -> tuple[str, str | None]:
-    """A Python that pods can run, and the directory to mount for it (None for the system's)."""
+    """Return a Python that pods can run, and the directory to mount for it (None if it is under /usr)."""
     if Path(_DEBIAN).exists():
-        ask = "import sys; print(*sys.version_info[:2])"
-        done = subprocess.run([_DEBIAN, "-ISc", ask], capture_output=True, text=True, check=False)
-        if done.returncode == 0 and tuple(map(int, done.stdout.split())) >= (3, 11):
+        script = "import sys; print(*sys.version_info[:2])"
+        result = subprocess.run([_DEBIAN, "-ISc", script], capture_output=True, text=True, check=False)
+        if result.returncode == 0 and tuple(map(int, result.stdout.split())) >= (3, 11):
             return _DEBIAN, None
-    found = Path(getattr(sys, "_base_executable", sys.executable)).resolve()
-    return str(found), None if found.is_relative_to("/usr") else sys.base_prefix
+    executable = Path(getattr(sys, "_base_executable", sys.executable)).resolve()
+    if executable.is_relative_to("/usr"):
+        return str(executable), None
+    return str(executable), sys.base_prefix
 
 
 def build(scratch: Path, python: str) -> bytes:
     """Build the executable: a shell stub that starts the interpreter, followed by a zip of the code."""
     packed = io.BytesIO()
-    compiled = _same_version(python)
+    can_precompile = _has_same_bytecode(python)
     with zipfile.ZipFile(packed, "w") as archive:
         archive.writestr("__main__.py", _MAIN)
         for path in sorted((Path(__file__).parent / "instance").glob("*.py")):
             archive.write(path, f"instance/{path.name}")
-            if compiled:
+            if can_precompile:
                 target = scratch / f"{path.stem}.pyc"
                 mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
                 py_compile.compile(
@@ -51,9 +53,10 @@ def build(scratch: Path, python: str) -> bytes:
     return _STUB.format(python=python, archive=ARCHIVE_LINK).encode() + packed.getvalue()
 
 
-def _same_version(python: str) -> bool:
-    ask = "import importlib.util as u; print(u.MAGIC_NUMBER.hex())"
-    done = subprocess.run([python, "-ISc", ask], capture_output=True, text=True, check=False)
+def _has_same_bytecode(python: str) -> bool:
+    """Return whether `python` can load bytecode that this interpreter compiles."""
+    script = "import importlib.util as u; print(u.MAGIC_NUMBER.hex())"
+    result = subprocess.run([python, "-ISc", script], capture_output=True, text=True, check=False)
     import importlib.util
 
-    return done.stdout.strip() == importlib.util.MAGIC_NUMBER.hex()
+    return result.stdout.strip() == importlib.util.MAGIC_NUMBER.hex()

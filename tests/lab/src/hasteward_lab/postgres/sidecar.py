@@ -14,7 +14,7 @@ _NAME = "plugin-barman-cloud"
 
 
 def containers(cluster: Object) -> list[Object]:
-    """The init containers that the plugin would add to a new pod."""
+    """Return the init containers that the plugin would add to a new pod."""
     spec = cluster["spec"]
     recovers = any("plugin" in source for source in spec.get("externalClusters", []))
     if not recovers:

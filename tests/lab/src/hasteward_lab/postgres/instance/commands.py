@@ -21,54 +21,57 @@ CLONE_RATE = "lab.hasteward/clone-rate"
 #: A lab-only Cluster annotation: the value `failing` makes WAL archiving fail.
 ARCHIVE = "lab.hasteward/archive"
 # Seconds that pg_basebackup spends in fsync after copying, as for 500 MB on a busy disk.
-_SYNCS = 8.0
+_FSYNC_SECONDS = 8.0
 
-_OK_MARK = Path("/controller/tmp/archiving")
+_LAST_MESSAGE_FILE = Path("/controller/tmp/archiving")
 
 
 def init() -> int:
     """Make the first data directory of a cluster, with its roles and its database."""
     settings = read()
     door = Door(settings)
-    told = door.cluster() or {}
+    context = door.cluster() or {}
     argv = ["initdb", "-D", str(settings.pgdata), "-U", "postgres", "-E", "UTF8", "--locale=C.UTF-8", "-k"]
-    argv += ["--waldir", str(wal_folder())] if WAL_VOLUME.exists() else []
+    if WAL_VOLUME.exists():
+        argv += ["--waldir", str(wal_folder())]
     code = subprocess.run([*argv, "--no-sync"], check=False).returncode
     if code:
         return code
-    conf.write(settings, told)
+    conf.write(settings, context)
     script = ";\n".join(door.initial_sql()) + ";\n"
     single = ["postgres", "--single", "-F", "-j", "-D", str(settings.pgdata)]
     quiet = ["-c", "archive_mode=off", "-c", "log_min_messages=warning", "postgres"]
     # In single-user mode with -j a statement ends at a semicolon and an empty line.
-    done = subprocess.run([*single, *quiet], input=script.replace(";\n", ";\n\n").encode(), check=False)
+    result = subprocess.run([*single, *quiet], input=script.replace(";\n", ";\n\n").encode(), check=False)
     mark_initialized(settings)
-    return done.returncode
+    return result.returncode
 
 
 def join() -> int:
     """Clone the primary into this instance's volumes, as a replica."""
     settings = read()
-    told = Door(settings).cluster() or {}
+    context = Door(settings).cluster() or {}
     make_room(settings)
     argv = ["pg_basebackup", "-D", str(settings.pgdata), "-d"]
     argv += [conninfo(settings.service, f"{settings.pod}-join"), "-X", "stream", "-c", "fast", "--no-sync"]
-    argv += ["--waldir", str(wal_folder())] if WAL_VOLUME.exists() else []
-    rate = told["cluster"]["metadata"].get("annotations", {}).get(CLONE_RATE)
-    argv += ["--max-rate", rate] if rate else []
+    if WAL_VOLUME.exists():
+        argv += ["--waldir", str(wal_folder())]
+    rate = context["cluster"]["metadata"].get("annotations", {}).get(CLONE_RATE)
+    if rate:
+        argv += ["--max-rate", rate]
     code = run(argv, "pg_basebackup")
     if code:
         return code
     if rate:
-        time.sleep(_SYNCS * float(told["scale"]))
-    conf.write(settings, told)
+        time.sleep(_FSYNC_SECONDS * float(context["scale"]))
+    conf.write(settings, context)
     settings.standby_signal.touch(mode=0o600)
     mark_initialized(settings)
     return 0
 
 
 def wal_folder() -> Path:
-    """The place for WAL on its own volume, cleared."""
+    """Delete any existing pg_wal directory on the WAL volume, and return its path."""
     folder = WAL_VOLUME / "pg_wal"
     shutil.rmtree(folder, ignore_errors=True)
     return folder
@@ -92,7 +95,11 @@ def make_room(settings: Settings) -> None:
 
 
 def wal_archive(argv: list[str]) -> int:
-    """Archive a segment: without a backup configuration there is nothing to do, and that is success."""
+    """Run as PostgreSQL's archive_command, and report the result in the ContinuousArchiving condition.
+
+    Only the current primary may archive, unless `--force` is given. Without a backup configuration there is
+    nothing to do, and the command succeeds.
+    """
     cluster: dict[str, Any] = {}
     with contextlib.suppress(OSError, ValueError):
         code, body = request(("127.0.0.1", LOCAL_PORT), "GET", "/cache/cluster", timeout=5.0)
@@ -108,17 +115,21 @@ def wal_archive(argv: list[str]) -> int:
         _archive(cluster, argv[-1])
     except (OSError, DoorError) as error:
         logs.emit("wal-archive", str(error), "error")
-        _condition(holds=False, message=str(error))
+        _report_archiving(holds=False, message=str(error))
         return 1
-    _condition(holds=True, message="Continuous archiving is working")
+    _report_archiving(holds=True, message="Continuous archiving is working")
     return 0
 
 
 def _archive(cluster: dict[str, Any], path: str) -> None:
+    """Archive a WAL file if the Cluster has an object store.
+
+    Raise OSError if the archiver is an unknown plugin, or if a test has asked for archiving to fail.
+    """
     spec = cluster.get("spec", {})
-    plugins = {row["name"]: row for row in spec.get("plugins", []) if row.get("enabled", True)}
-    for name, row in plugins.items():
-        if row.get("isWALArchiver") and name != archive.PLUGIN:
+    plugins = {plugin["name"]: plugin for plugin in spec.get("plugins", []) if plugin.get("enabled", True)}
+    for name, plugin in plugins.items():
+        if plugin.get("isWALArchiver") and name != archive.PLUGIN:
             raise OSError(f"requested plugin {name} is not available")
     if cluster.get("metadata", {}).get("annotations", {}).get(ARCHIVE) == "failing":
         raise OSError("unexpected failure invoking barman-cloud-wal-archive: exit status 4")
@@ -126,11 +137,12 @@ def _archive(cluster: dict[str, Any], path: str) -> None:
         archive.put_wal(path)
 
 
-def _condition(*, holds: bool, message: str) -> None:
-    word = "Success" if holds else "Failing"
+def _report_archiving(*, holds: bool, message: str) -> None:
+    """Set the ContinuousArchiving condition, unless this message was the last one sent. Ignore errors."""
+    outcome = "Success" if holds else "Failing"
     with contextlib.suppress(OSError):
-        if _OK_MARK.read_text(encoding="utf-8") == message:
+        if _LAST_MESSAGE_FILE.read_text(encoding="utf-8") == message:
             return
     with contextlib.suppress(DoorError, OSError):
-        Door(read()).set_condition("ContinuousArchiving", holds, f"ContinuousArchiving{word}", message)
-        _OK_MARK.write_text(message, encoding="utf-8")
+        Door(read()).set_condition("ContinuousArchiving", holds, f"ContinuousArchiving{outcome}", message)
+        _LAST_MESSAGE_FILE.write_text(message, encoding="utf-8")

@@ -65,20 +65,21 @@ _IDENT = "# Grant local access\nlocal postgres postgres\n{user}\n"
 _INCLUDES = "\n# load CloudNativePG custom.conf\ninclude 'custom.conf'\ninclude 'override.conf'\n"
 _ALTER_SYSTEM_PARAMETER_SINCE = 17
 # wal_retrieve_retry_interval: PostgreSQL's default of 5 s, scaled by `time_scale`.
-_RETRY_MS, _RETRY_LEAST_MS = 5000, 250
+_RETRY_MS, _MIN_RETRY_MS = 5000, 250
 # Lower bound for timeouts, above the scheduling delays of a busy machine.
-_SILENCE_LEAST_MS = 2500
+_MIN_TIMEOUT_MS = 2500
 
 
 def major(pgdata: Path) -> int:
-    """The major version of a data directory."""
+    """Return the PostgreSQL major version of a data directory."""
     return int((pgdata / "PG_VERSION").read_text(encoding="ascii").split(".")[0])
 
 
-def _custom(cluster: dict[str, Any], version: int, extra: dict[str, str]) -> str:
+def _custom_conf(cluster: dict[str, Any], version: int, extra: dict[str, str]) -> str:
+    """Render custom.conf with its hash. The spec overrides defaults and `extra`, but no fixed parameter."""
     spec = cluster.get("spec", {}).get("postgresql", {})
-    wished: dict[str, str] = {key: str(value) for key, value in spec.get("parameters", {}).items()}
-    parameters = {**_DEFAULTS, **extra, **wished, **_FIXED}
+    from_spec: dict[str, str] = {key: str(value) for key, value in spec.get("parameters", {}).items()}
+    parameters = {**_DEFAULTS, **extra, **from_spec, **_FIXED}
     if cluster.get("metadata", {}).get("annotations", {}).get("cnpg.io/skipWalArchiving") == "enabled":
         parameters["archive_mode"] = "off"
     if version >= _ALTER_SYSTEM_PARAMETER_SINCE:
@@ -92,7 +93,8 @@ def _custom(cluster: dict[str, Any], version: int, extra: dict[str, str]) -> str
     return f"{text}cnpg.config_sha256 = '{digest}'\n"
 
 
-def _override(settings: Settings, cluster: dict[str, Any]) -> str:
+def _override_conf(settings: Settings, cluster: dict[str, Any]) -> str:
+    """Render override.conf, which tells a standby how to follow the primary."""
     parameters = {
         "restore_command": RESTORE_COMMAND,
         "recovery_target_timeline": "latest",
@@ -104,7 +106,8 @@ def _override(settings: Settings, cluster: dict[str, Any]) -> str:
     return "".join(f"{key} = '{value}'\n" for key, value in parameters.items())
 
 
-def _replace(path: Path, text: str) -> bool:
+def _write_if_changed(path: Path, text: str) -> bool:
+    """Write the file unless it already has this text, and return whether it was written."""
     try:
         if path.read_text(encoding="utf-8") == text:
             return False
@@ -115,43 +118,46 @@ def _replace(path: Path, text: str) -> bool:
     return True
 
 
-def write(settings: Settings, told: dict[str, Any]) -> bool:
-    """Write every file the manager owns; True when one of them was different."""
-    cluster, pgdata = told["cluster"], settings.pgdata
+def write(settings: Settings, context: dict[str, Any]) -> bool:
+    """Write the configuration files from the result of `Door.cluster`, and return whether any changed."""
+    cluster = context["cluster"]
+    pgdata = settings.pgdata
     spec = cluster.get("spec", {}).get("postgresql", {})
     version = major(pgdata)
-    retry = max(_RETRY_MS * float(told.get("scale", 1.0)), _RETRY_LEAST_MS)
+    retry_ms = max(_RETRY_MS * float(context.get("scale", 1.0)), _MIN_RETRY_MS)
     extra = {
-        "fsync": "on" if told.get("fsync") else "off",
-        "wal_retrieve_retry_interval": f"{int(retry)}ms",
-        "wal_receiver_timeout": f"{int(max(retry, _SILENCE_LEAST_MS))}ms",
-        "wal_sender_timeout": f"{int(max(retry, _SILENCE_LEAST_MS))}ms",
+        "fsync": "on" if context.get("fsync") else "off",
+        "wal_retrieve_retry_interval": f"{int(retry_ms)}ms",
+        "wal_receiver_timeout": f"{int(max(retry_ms, _MIN_TIMEOUT_MS))}ms",
+        "wal_sender_timeout": f"{int(max(retry_ms, _MIN_TIMEOUT_MS))}ms",
     }
     lines = {name: "\n".join(spec.get(name, [])) for name in ("pg_hba", "pg_ident")}
     changed = [
-        _replace(pgdata / "custom.conf", _custom(cluster, version, extra)),
-        _replace(pgdata / "override.conf", _override(settings, cluster)),
-        _replace(pgdata / "pg_hba.conf", _HBA.format(user=lines["pg_hba"])),
-        _replace(pgdata / "pg_ident.conf", _IDENT.format(user=lines["pg_ident"])),
+        _write_if_changed(pgdata / "custom.conf", _custom_conf(cluster, version, extra)),
+        _write_if_changed(pgdata / "override.conf", _override_conf(settings, cluster)),
+        _write_if_changed(pgdata / "pg_hba.conf", _HBA.format(user=lines["pg_hba"])),
+        _write_if_changed(pgdata / "pg_ident.conf", _IDENT.format(user=lines["pg_ident"])),
     ]
     main = pgdata / "postgresql.conf"
     if "include 'override.conf'" not in main.read_text(encoding="utf-8"):
         with main.open("a", encoding="utf-8") as stream:
             stream.write(_INCLUDES)
     _guard_alter_system(pgdata, version, allowed=bool(spec.get("enableAlterSystem")))
-    archive.restore_from(told["archive"])
+    archive.restore_from(context["archive"])
     return any(changed)
 
 
 def _guard_alter_system(pgdata: Path, version: int, *, allowed: bool) -> None:
-    """Before PostgreSQL 17, ALTER SYSTEM can only be disabled by making its file read-only."""
+    """Before PostgreSQL 17, allow or forbid ALTER SYSTEM in the only way possible: by its file's mode."""
     path = pgdata / "postgresql.auto.conf"
     if version < _ALTER_SYSTEM_PARAMETER_SINCE and path.exists():
         path.chmod(0o600 if allowed else 0o400)
 
 
 def control_data(pgdata: Path) -> dict[str, str]:
-    """What `pg_controldata` says."""
-    done = subprocess.run(["pg_controldata", str(pgdata)], capture_output=True, text=True, check=False)
-    pairs = (line.partition(":") for line in done.stdout.splitlines())
+    """Return the output of `pg_controldata` by label, such as `Bytes per WAL segment`; {} if there is
+    none.
+    """
+    result = subprocess.run(["pg_controldata", str(pgdata)], capture_output=True, text=True, check=False)
+    pairs = (line.partition(":") for line in result.stdout.splitlines())
     return {key.strip(): value.strip() for key, _, value in pairs}

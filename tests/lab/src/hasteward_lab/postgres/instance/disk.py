@@ -18,7 +18,10 @@ def _segment_size(pgdata: Path) -> int:
 
 
 def has_room(pgdata: Path) -> bool:
-    """Write a probe file of one segment's size in pg_wal, then remove it."""
+    """Return whether one more WAL segment fits, by writing and removing a probe file in pg_wal.
+
+    An error other than "no space left" is logged and counts as enough space.
+    """
     path = pgdata / "pg_wal" / f"_cnpg_probe_{os.urandom(2).hex()}"
     try:
         with path.open("wb", buffering=0) as stream:

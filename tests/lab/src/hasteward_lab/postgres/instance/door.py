@@ -22,9 +22,13 @@ class DoorError(Exception):
 def request(
     address: tuple[str, int], method: str, path: str, body: Object | None = None, **more: Any
 ) -> tuple[int, bytes]:
-    """A minimal HTTP request; importing an HTTP library would double the startup time."""
+    """Send an HTTP request, and return the status and body. `more` may hold `token` and `timeout`.
+
+    This uses a plain socket because importing an HTTP library would double the startup time.
+    """
     data = b"" if body is None else json.dumps(body).encode()
-    token, timeout = more.get("token", ""), more.get("timeout", 5.0)
+    token = more.get("token", "")
+    timeout = more.get("timeout", 5.0)
     head = (
         f"{method} {path} HTTP/1.0\r\nHost: {address[0]}\r\nAuthorization: Bearer {token}\r\n"
         f"Content-Type: application/json\r\nContent-Length: {len(data)}\r\n\r\n"
@@ -42,25 +46,29 @@ def request(
 
 
 class Door:
-    """The API as one instance manager sees it."""
+    """An instance manager's client for the lab's private API."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
 
     def cluster(self, since: str = "", wait: float = 0.0, patience: float = 5.0) -> Object | None:
-        """The Cluster and the lab's settings; with `since`, only once there is a newer version."""
+        """Return the manager's context: the Cluster, the lab's settings and the archive locations.
+
+        With `since`, wait up to `wait` seconds for a newer resourceVersion, and return None if there is none.
+        `patience` is the extra time allowed for the response.
+        """
         code, payload = self._call("GET", f"/v1/cluster?since={since}&wait={wait}", timeout=wait + patience)
         if code == 204:
             return None
-        found: Object = json.loads(payload)
-        return found
+        context: Object = json.loads(payload)
+        return context
 
     def patch_status(self, fields: Object, version: str) -> None:
         """Merge fields into the status, if the Cluster is still at that version; DoorError 409 if not."""
         self._call("POST", "/v1/status", {"resourceVersion": version, "status": fields})
 
     def lease(self) -> Object | None:
-        """The Lease of the primary."""
+        """Return the primary Lease, or None if it does not exist."""
         code, payload = self._call("GET", "/v1/lease", allowed=404)
         return None if code == 404 else json.loads(payload)
 
@@ -69,9 +77,10 @@ class Door:
         self._call("PUT", "/v1/lease", lease)
 
     def initial_sql(self) -> list[str]:
-        """The SQL that initializes a new primary."""
-        rows: list[str] = json.loads(self._call("GET", "/v1/initial-sql")[1])
-        return rows
+        """Return the SQL that initializes a new primary."""
+        _, payload = self._call("GET", "/v1/initial-sql")
+        statements: list[str] = json.loads(payload)
+        return statements
 
     def set_condition(self, kind: str, holds: bool, reason: str, message: str) -> None:
         """Set one condition of the Cluster."""
@@ -79,7 +88,7 @@ class Door:
         self._call("POST", "/v1/condition", row)
 
     def set_phase(self, phase: str, reason: str) -> None:
-        """Register a phase."""
+        """Set the Cluster's phase."""
         self._call("POST", "/v1/phase", {"phase": phase, "reason": reason})
 
     def put_quorum(self, status: Object) -> None:
@@ -89,6 +98,7 @@ class Door:
     def _call(
         self, method: str, path: str, body: Object | None = None, *, timeout: float = 5.0, allowed: int = 200
     ) -> tuple[int, bytes]:
+        """Send a request. Raise DoorError unless the status is 200, 204 or `allowed` (code 0: no answer)."""
         settings = self._settings
         try:
             code, payload = request(

@@ -10,7 +10,9 @@ ALL = "*"
 
 
 def fenced_names(cluster: dict[str, Any]) -> frozenset[str]:
-    """The fenced instances; an unparsable annotation fences none."""
+    """Return the names in the fencing annotation, such as `["pg-1"]`. An invalid annotation fences
+    nothing.
+    """
     text = cluster.get("metadata", {}).get("annotations", {}).get(ANNOTATION, "")
     try:
         names = json.loads(text) if text else []
@@ -22,6 +24,6 @@ def fenced_names(cluster: dict[str, Any]) -> frozenset[str]:
 
 
 def is_fenced(cluster: dict[str, Any], pod: str) -> bool:
-    """Say whether this instance is to keep its server down."""
+    """Return whether the instance is fenced, which means that its server must stay down."""
     names = fenced_names(cluster)
     return ALL in names or pod in names

@@ -11,15 +11,18 @@ from typing import Any
 from . import logs
 from .door import Door, DoorError
 
-_LEAST_RENEWAL = 0.4
+_MIN_RENEWAL_PERIOD = 0.4
 
 
-def _micro() -> str:
+def _timestamp() -> str:
     return dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 class PrimaryLease:
-    """Taken before promotion, renewed while primary (fenced or not), emptied at a clean shutdown."""
+    """The Lease that an instance takes before promotion.
+
+    It is renewed while the instance is primary, even if fenced, and released at a clean shutdown.
+    """
 
     def __init__(self, door: Door, pod: str) -> None:
         self._door = door
@@ -29,24 +32,30 @@ class PrimaryLease:
 
     @property
     def held(self) -> bool:
-        """Say whether this instance believes that it holds the Lease."""
+        """Whether this instance believes that it holds the Lease."""
         return self._held.is_set()
 
     def acquire(self, spec: dict[str, Any], scale: float, pause: Callable[[float], None]) -> None:
-        """Wait till the Lease is ours; `pause` may raise to give up."""
-        wish = spec.get("primaryLease", {})
-        duration = float(wish.get("leaseDurationSeconds", 15))
-        period = float(wish.get("retryPeriodSeconds", 2)) * scale
-        seen, since = "", time.monotonic()
+        """Wait until the Lease is free or expired, take it, and keep renewing it.
+
+        The Lease has expired when it has not changed for its whole duration. `pause` sleeps between attempts
+        and may raise to give up.
+        """
+        options = spec.get("primaryLease", {})
+        duration = float(options.get("leaseDurationSeconds", 15))
+        period = float(options.get("retryPeriodSeconds", 2)) * scale
+        last_seen = ("", "")
+        unchanged_since = time.monotonic()
         while not self._held.is_set():
             try:
                 lease = self._door.lease()
-                holder, renewed = _holder(lease)
-                if (holder, renewed) != (seen.partition("|")[0], seen.partition("|")[2]):
-                    seen, since = f"{holder}|{renewed}", time.monotonic()
+                holder, renewed = _holder_and_renew_time(lease)
+                if (holder, renewed) != last_seen:
+                    last_seen = (holder, renewed)
+                    unchanged_since = time.monotonic()
                     if holder not in {"", self._pod}:
                         logs.info("Waiting for the primary lease", holder=holder)
-                expired = time.monotonic() - since > duration * scale
+                expired = time.monotonic() - unchanged_since > duration * scale
                 if holder in {"", self._pod} or expired:
                     self._write(lease, self._pod, int(duration))
                     self._held.set()
@@ -64,15 +73,16 @@ class PrimaryLease:
         with self._lock:
             try:
                 lease = self._door.lease()
-                if _holder(lease)[0] == self._pod:
-                    self._write(lease, "", 1)
+                holder, _ = _holder_and_renew_time(lease)
+                if holder == self._pod:
+                    self._write(lease, holder="", duration=1)
             except DoorError as error:
                 logs.error("Cannot release the primary lease", error=str(error))
 
     def _start_renewal(self, duration: int, period: float) -> None:
         def renew() -> None:
             while self._held.is_set():
-                time.sleep(max(period, _LEAST_RENEWAL))
+                time.sleep(max(period, _MIN_RENEWAL_PERIOD))
                 with self._lock:
                     if not self._held.is_set():
                         return
@@ -81,9 +91,10 @@ class PrimaryLease:
         threading.Thread(target=renew, daemon=True).start()
 
     def _renew(self, duration: int) -> None:
+        """Renew the Lease once, or stop holding it if another instance has taken it."""
         try:
             lease = self._door.lease()
-            holder = _holder(lease)[0]
+            holder, _ = _holder_and_renew_time(lease)
             if holder not in {"", self._pod}:
                 logs.error("The primary lease is held by another instance", holder=holder)
                 self._held.clear()
@@ -93,12 +104,13 @@ class PrimaryLease:
             logs.error("Cannot renew the primary lease", error=str(error))
 
     def _write(self, lease: dict[str, Any] | None, holder: str, duration: int) -> None:
+        """Write the Lease, counting a transition if it has a new holder. An empty `holder` releases it."""
         old = lease or {"metadata": {}, "spec": {}}
         spec = {
             **old["spec"],
             "holderIdentity": holder,
             "leaseDurationSeconds": duration,
-            "renewTime": _micro(),
+            "renewTime": _timestamp(),
         }
         if holder and old["spec"].get("holderIdentity") != holder:
             spec["acquireTime"] = spec["renewTime"]
@@ -106,6 +118,6 @@ class PrimaryLease:
         self._door.put_lease({**old, "spec": spec})
 
 
-def _holder(lease: dict[str, Any] | None) -> tuple[str, str]:
+def _holder_and_renew_time(lease: dict[str, Any] | None) -> tuple[str, str]:
     spec = (lease or {}).get("spec", {})
     return spec.get("holderIdentity") or "", spec.get("renewTime") or ""

@@ -28,7 +28,7 @@ _pod = os.environ.get("POD_NAME", "")
 
 
 def emit(logger: str, message: str, level: str = "info", **more: Any) -> None:
-    """Write one line."""
+    """Write one JSON log line to stdout, with `more` as extra fields."""
     line = {"level": level, "ts": _now(), "logger": logger, "msg": message, "logging_pod": _pod, **more}
     text = json.dumps(line, separators=(",", ":")) + "\n"
     with _lock:
@@ -51,7 +51,7 @@ def _now() -> str:
 
 
 def follow_raw(stream: IO[bytes], logger: str, **more: Any) -> threading.Thread:
-    """Pass the lines of a process on, each as the message of one object."""
+    """Start and return a thread that logs each non-empty line of `stream` as a message."""
 
     def pump() -> None:
         for line in stream:
@@ -65,15 +65,18 @@ def follow_raw(stream: IO[bytes], logger: str, **more: Any) -> threading.Thread:
 
 
 def follow_collector() -> None:
-    """Read what PostgreSQL's collector writes; the pipes must have a reader before the server starts."""
+    """Forward the output of PostgreSQL's logging collector to the pod's log.
+
+    Call this before the server starts, because the named pipes need a reader.
+    """
     LOGS.mkdir(exist_ok=True)
-    plain = _pipe(LOGS / "postgres")
+    plain = _open_fifo(LOGS / "postgres")
     follow_raw(plain, "postgres", source="/controller/log/postgres")
-    rows = _pipe(LOGS / "postgres.csv")
+    rows = _open_fifo(LOGS / "postgres.csv")
     threading.Thread(target=_pump_records, args=(rows,), daemon=True).start()
 
 
-def _pipe(path: Path) -> IO[bytes]:
+def _open_fifo(path: Path) -> IO[bytes]:
     if not path.exists():
         os.mkfifo(path, 0o600)
     # Open read-write, so that the open never blocks and a server's exit causes no EOF.
@@ -81,6 +84,8 @@ def _pipe(path: Path) -> IO[bytes]:
 
 
 def _pump_records(stream: IO[bytes]) -> None:
+    """Log each record of PostgreSQL's CSV log as JSON, without its empty columns."""
+
     def lines() -> Iterator[str]:
         while True:
             line = stream.readline()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 
 def main() -> int:
-    """Run one command."""
+    """Run the subcommand named on the command line, and return its exit status."""
     argv = sys.argv[1:]
     from . import archive, commands
 

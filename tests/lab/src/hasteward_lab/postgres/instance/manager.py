@@ -17,10 +17,12 @@ from .probes import Probes
 from .server import Server, bury_orphans, fast, smart
 from .settings import Settings
 
-_TICK, _BURIAL = 0.25, 2.0
-_UNFENCE_PAUSE, _PROMOTION = 20.0, 60.0
+_TICK = 0.25
+_REAP_INTERVAL = 2.0
+_UNFENCE_PAUSE = 20.0
+_STARTUP_TIMEOUT = 60.0
 _LONG_POLL = 20.0
-_DRAIN = 0.15
+_LOG_DRAIN_DELAY = 0.15
 _UNDEFINED_FILE = "58P01"
 _IN_PLACE = "Primary instance is being restarted in-place"
 
@@ -39,30 +41,31 @@ class Manager:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self.server = Server(settings)
+        #: The latest result of `Door.cluster`: the Cluster, the lab's settings and the archive locations.
         self.told: dict[str, Any] = {"cluster": {}, "level": {}, "scale": 1.0}
         self.fenced = False
         self.rewinding = False
         self.api_seen = time.monotonic()
         self._door = Door(settings)
         self._lease = PrimaryLease(self._door, settings.pod)
-        self._asked = False
+        self._stop_requested = False
         self._wake = threading.Event()
-        self._next_burial = 0.0
+        self._next_reap = 0.0
         self._next_slots = 0.0
-        self._done_version = ""
+        self._reconciled_version = ""
         self._quorum: dict[str, Any] = {}
 
     @property
     def cluster(self) -> dict[str, Any]:
         """The Cluster as last seen."""
-        found: dict[str, Any] = self.told["cluster"]
-        return found
+        cluster: dict[str, Any] = self.told["cluster"]
+        return cluster
 
     @property
     def level(self) -> dict[str, bool]:
         """The feature flags of the emulated operator version."""
-        found: dict[str, bool] = self.told["level"]
-        return found
+        flags: dict[str, bool] = self.told["level"]
+        return flags
 
     @property
     def scale(self) -> float:
@@ -79,13 +82,13 @@ class Manager:
 
     def run(self) -> int:
         """Run until a stop signal arrives or the server exits."""
-        signal.signal(signal.SIGTERM, self._ask_to_end)
-        signal.signal(signal.SIGINT, self._ask_to_end)
+        signal.signal(signal.SIGTERM, self._request_stop)
+        signal.signal(signal.SIGINT, self._request_stop)
         logs.follow_collector()
         logs.info("Starting CloudNativePG Instance Manager")
         try:
             web.serve(Probes(self).answer)
-            self._first_look()
+            self._start_watching()
             self._rewind_if_needed()
             tablespaces.make_folders(self.cluster)
             if is_fenced(self.cluster, self.settings.pod):
@@ -94,22 +97,22 @@ class Manager:
             else:
                 self._start()
             while True:
-                self._round()
+                self._run_iteration()
         except End as end:
-            time.sleep(_DRAIN)
+            time.sleep(_LOG_DRAIN_DELAY)
             return end.code
 
     # Waiting.
 
-    def _ask_to_end(self, _number: int, _frame: object) -> None:
-        self._asked = True
+    def _request_stop(self, _number: int, _frame: object) -> None:
+        self._stop_requested = True
         self._wake.set()
 
     def _pause(self, seconds: float) -> None:
         """Sleep for `seconds` (already scaled); a stop signal or the server's exit interrupts it."""
         deadline = time.monotonic() + seconds
         while True:
-            self._check_end()
+            self._exit_if_needed()
             left = deadline - time.monotonic()
             if left <= 0:
                 return
@@ -119,17 +122,19 @@ class Manager:
     def _pause_scaled(self, seconds: float) -> None:
         self._pause(seconds * self.scale)
 
-    def _check_end(self) -> None:
-        if time.monotonic() > self._next_burial:
-            self._next_burial = time.monotonic() + _BURIAL
+    def _exit_if_needed(self) -> None:
+        """Raise End if a stop was requested or the server has exited. Also reap orphans periodically."""
+        if time.monotonic() > self._next_reap:
+            self._next_reap = time.monotonic() + _REAP_INTERVAL
             bury_orphans()
-        if self._asked:
+        if self._stop_requested:
             self._shut_down()
         code = self.server.ended_code()
         if code is not None:
-            self._server_is_gone(code)
+            self._on_server_exit(code)
 
-    def _server_is_gone(self, code: int) -> None:
+    def _on_server_exit(self, code: int) -> None:
+        """Exit after the server has died, with a special status if the WAL volume is full."""
         logs.error("PostgreSQL process exited with errors", code=code)
         if not disk.has_room(self.settings.pgdata):
             logs.info("Detected low-disk space condition")
@@ -147,12 +152,14 @@ class Manager:
         spec = self.cluster.get("spec", {})
         if self.settings.holds_primary():
             self.server.checkpoint()
-        patience = float(spec.get("smartShutdownTimeout", 180)) * self.scale
-        self.server.stop(smart(patience, float(spec.get("stopDelay", 1800)) * self.scale))
+        smart_timeout = float(spec.get("smartShutdownTimeout", 180)) * self.scale
+        fast_timeout = float(spec.get("stopDelay", 1800)) * self.scale
+        self.server.stop(smart(smart_timeout, fast_timeout))
 
     # Reading the Cluster.
 
-    def _first_look(self) -> None:
+    def _start_watching(self) -> None:
+        """Read the Cluster, retrying until the API answers, then watch it in a background thread."""
         while True:
             try:
                 self.told = self._door.cluster() or self.told
@@ -163,19 +170,24 @@ class Manager:
         threading.Thread(target=self._watch, daemon=True).start()
 
     def _watch(self) -> None:
+        """Long-poll the Cluster forever, and wake the main thread at every change."""
         while True:
             version = self.cluster["metadata"]["resourceVersion"]
             try:
-                told = self._door.cluster(version, _LONG_POLL)
+                context = self._door.cluster(version, _LONG_POLL)
                 self.api_seen = time.monotonic()
             except (DoorError, ValueError):
                 time.sleep(0.3)
                 continue
-            if told:
-                self.told = told
+            if context:
+                self.told = context
                 self._wake.set()
 
-    def _target(self) -> tuple[str, str]:
+    def _is_target_primary(self) -> bool:
+        target, _ = self._target_and_current_primary()
+        return target == self.settings.pod
+
+    def _target_and_current_primary(self) -> tuple[str, str]:
         status = self.cluster.get("status", {})
         return status.get("targetPrimary", ""), status.get("currentPrimary", "")
 
@@ -183,12 +195,12 @@ class Manager:
 
     def _rewind_if_needed(self) -> None:
         """Rewind a former primary's data directory, unless this instance is the target primary."""
-        wait = 1.0
+        backoff = 1.0
         conf.write(self.settings, self.told)
         while self.settings.holds_primary():
             # Rewrite on every attempt: a failed pg_rewind can leave these files empty.
             conf.write(self.settings, self.told)
-            target, current = self._target()
+            target, current = self._target_and_current_primary()
             if target == self.settings.pod:
                 try:
                     self._claim_primary()
@@ -199,13 +211,14 @@ class Manager:
                 self._pause_scaled(1.0)
                 continue
             try:
-                self._return_as_replica()
+                self._rejoin_as_replica()
             except rewind.RewindError as error:
                 logs.error("Reconciler error", error=str(error))
-                self._pause_scaled(wait)
-                wait = min(wait * 2, 60.0)
+                self._pause_scaled(backoff)
+                backoff = min(backoff * 2, 60.0)
 
     def _service_answers(self) -> bool:
+        """Return whether the primary's Service accepts connections. Pause before returning False."""
         try:
             socket.create_connection((self.settings.service, 5432), timeout=2.0).close()
         except OSError:
@@ -213,7 +226,8 @@ class Manager:
             return False
         return True
 
-    def _return_as_replica(self) -> None:
+    def _rejoin_as_replica(self) -> None:
+        """Turn a former primary into a replica: archive its pending WAL, rewind, and add standby.signal."""
         logs.info("This is an old primary instance, waiting for the switchover to finish: rewinding")
         self.rewinding = True
         try:
@@ -228,23 +242,25 @@ class Manager:
             self.rewinding = False
 
     def _claim_primary(self) -> None:
+        """Take the primary Lease if this operator version has one, then set currentPrimary."""
         if self.level.get("lease"):
             self._lease.acquire(self.cluster.get("spec", {}), self.scale, self._pause_as_target)
         self._publish_primary()
 
     def _pause_as_target(self, seconds: float) -> None:
+        """Pause, then abort the promotion if this instance is no longer the target primary."""
         self._pause(seconds)
-        if self._target()[0] != self.settings.pod:
+        if not self._is_target_primary():
             raise _NoLongerTargetError
 
     def _publish_primary(self) -> None:
         """Set currentPrimary to this instance, with a resourceVersion check against concurrent writers."""
-        while self._target() != (self.settings.pod, self.settings.pod):
+        while self._target_and_current_primary() != (self.settings.pod, self.settings.pod):
             stamp = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
             fields = {"currentPrimary": self.settings.pod, "currentPrimaryTimestamp": stamp}
             try:
                 self.told = self._door.cluster() or self.told
-                if self._target()[0] != self.settings.pod:
+                if not self._is_target_primary():
                     return
                 self._door.patch_status(fields, self.cluster["metadata"]["resourceVersion"])
                 self.told = self._door.cluster() or self.told
@@ -260,30 +276,33 @@ class Manager:
 
     # Reconciling.
 
-    def _round(self) -> None:
+    def _run_iteration(self) -> None:
+        """Run one iteration of the main loop: reconcile a changed Cluster, and update the slots when due."""
         version = self.cluster["metadata"]["resourceVersion"]
-        if version != self._done_version:
-            self._done_version = version
+        if version != self._reconciled_version:
+            self._reconciled_version = version
             try:
                 self._reconcile()
             except _NoLongerTargetError:
                 logs.info("No longer the target primary")
             except (OSError, wire.ServerError, DoorError) as error:
                 logs.error("Reconciler error", error=str(error))
-                self._done_version = ""
+                self._reconciled_version = ""
                 self._pause_scaled(1.0)
         if time.monotonic() > self._next_slots and not self.fenced:
-            self._next_slots = time.monotonic() + max(slots.wish(self.cluster)[2] * self.scale, 0.5)
-            self._keep_slots()
+            _, _, interval = slots.wish(self.cluster)
+            self._next_slots = time.monotonic() + max(interval * self.scale, 0.5)
+            self._reconcile_slots()
         self._pause(_TICK)
 
     def _reconcile(self) -> None:
-        self._follow_fence()
+        """Bring the server's fencing, configuration and role in line with the Cluster."""
+        self._reconcile_fencing()
         if self.fenced:
             return
         if conf.write(self.settings, self.told):
             self.server.reload()
-        target, current = self._target()
+        target, current = self._target_and_current_primary()
         if self.settings.holds_primary():
             if target != self.settings.pod:
                 self._step_down()
@@ -291,19 +310,20 @@ class Manager:
                 self._publish_primary()
             elif self.cluster["status"].get("phase") == _IN_PLACE:
                 self._restart_in_place()
-            self._keep_tablespaces()
-            self._tell_quorum()
+            self._reconcile_tablespaces()
+            self._publish_quorum()
         elif target == self.settings.pod and not self.cluster["spec"].get("replica", {}).get("enabled"):
             self._promote()
 
-    def _follow_fence(self) -> None:
-        wanted = is_fenced(self.cluster, self.settings.pod)
+    def _reconcile_fencing(self) -> None:
+        """Stop the server when the instance becomes fenced, and start it when the fence is lifted."""
+        should_be_fenced = is_fenced(self.cluster, self.settings.pod)
         delay = float(self.cluster.get("spec", {}).get("switchoverDelay", 3600)) * self.scale
-        if wanted and not self.fenced:
+        if should_be_fenced and not self.fenced:
             logs.info("Fence request is active, proceeding shutting down the instance")
             self.fenced = True
             self.server.stop(fast(delay))
-        elif self.fenced and not wanted:
+        elif self.fenced and not should_be_fenced:
             logs.info("Unfencing the instance")
             if not disk.has_room(self.settings.pgdata):
                 self._stay_stuck()
@@ -325,12 +345,13 @@ class Manager:
     def _stay_stuck(self) -> None:
         """Hang until stopped, even if space is freed: the manager waits for a server it never started."""
         logs.info("Not enough WAL disk space, avoid starting PostgreSQL")
-        while not self._asked:
+        while not self._stop_requested:
             self._wake.wait(_TICK)
             self._wake.clear()
         raise End(0 if disk.has_room(self.settings.pgdata) else disk.EXIT_NO_SPACE)
 
     def _step_down(self) -> None:
+        """Shut down a primary that is no longer the target, release the Lease, and exit."""
         logs.info("I am an old primary instance: shutting down")
         self.server.checkpoint()
         delay = float(self.cluster.get("spec", {}).get("switchoverDelay", 3600)) * self.scale
@@ -347,7 +368,7 @@ class Manager:
         logs.info("Restarting the instance in-place")
         self._stop_gracefully()
         self._start()
-        self.server.wait_accepting(_PROMOTION)
+        self.server.wait_accepting(_STARTUP_TIMEOUT)
         self._door.set_phase("Cluster in healthy state", "Primary instance restarted in-place")
 
     def _promote(self) -> None:
@@ -355,20 +376,18 @@ class Manager:
         logs.info("I'm the target primary, wait for the wal_receiver to be terminated")
         if self.level.get("lease"):
             self._lease.acquire(self.cluster.get("spec", {}), self.scale, self._pause_as_target)
-        self.server.wait_accepting(_PROMOTION)
+        self.server.wait_accepting(_STARTUP_TIMEOUT)
         while self.server.sql("SELECT 1 FROM pg_stat_wal_receiver"):
             self._pause_as_target(min(1.0 * self.scale, 1.0))
         logs.info("Extracting pg_controldata and promoting the instance")
-        if (
-            self.server.sql("SELECT pg_promote(true, 60)") != [["t"]]
-            or self.settings.holds_primary() is False
-        ):
+        is_promoted = self.server.sql("SELECT pg_promote(true, 60)") == [["t"]]
+        if not is_promoted or not self.settings.holds_primary():
             raise OSError("the promotion did not come to an end")
         self.server.checkpoint()
         self._publish_primary()
-        self._keep_slots()
+        self._reconcile_slots()
 
-    def _keep_tablespaces(self) -> None:
+    def _reconcile_tablespaces(self) -> None:
         """Create the declared tablespaces on a primary and report them in the status."""
         rows = tablespaces.declared(self.cluster)
         if not rows or self.cluster.get("status", {}).get("tablespacesStatus") == rows:
@@ -376,13 +395,14 @@ class Manager:
         tablespaces.make(self.server, rows)
         self._door.patch_status({"tablespacesStatus": rows}, self.cluster["metadata"]["resourceVersion"])
 
-    def _tell_quorum(self) -> None:
-        told = synchronous.quorum(self.cluster)
-        if told and told != self._quorum:
-            self._door.put_quorum(told)
-            self._quorum = told
+    def _publish_quorum(self) -> None:
+        """Write the FailoverQuorum status if quorum failover is enabled and the status has changed."""
+        status = synchronous.quorum(self.cluster)
+        if status and status != self._quorum:
+            self._door.put_quorum(status)
+            self._quorum = status
 
-    def _keep_slots(self) -> None:
+    def _reconcile_slots(self) -> None:
         try:
             if self.settings.holds_primary():
                 slots.on_primary(self.server, self.settings, self.cluster)

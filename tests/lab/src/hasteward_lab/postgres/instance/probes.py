@@ -18,7 +18,7 @@ VERSION_FIELD = "instanceManagerVersion"
 _API_SILENCE = 5.0
 # Both timeouts of spec.probes.liveness.isolationCheck. A slow API must not get a primary killed, so the other
 # instances are contacted before the kubelet's probe times out.
-_ISOLATION = 1.0
+_ISOLATION_TIMEOUT = 1.0
 
 
 class Probes:
@@ -30,15 +30,15 @@ class Probes:
         self._ready = False
 
     def answer(self, path: str, certified: bool) -> Answer:
-        """Handle one request; some paths require a client certificate."""
-        fixed = {
+        """Return the status and body for a path. `certified` means a client certificate or the local port."""
+        handlers = {
             "/startupz": self._startup,
             "/readyz": self._readiness,
             "/healthz": self._liveness,
             "/pg/status": self._status,
         }
-        if path in fixed:
-            return fixed[path]()
+        if path in handlers:
+            return handlers[path]()
         if path == "/failsafe":
             return 200, "OK"
         if path not in {"/pg/controldata", "/cache/cluster"}:
@@ -47,21 +47,26 @@ class Probes:
             return 401, "client certificate required"
         if path == "/cache/cluster":
             return 200, self._manager.cluster
-        text = conf.control_data(self._manager.settings.pgdata)
-        return 200, {"data": "".join(f"{key}: {value}\n" for key, value in text.items())}
+        control_data = conf.control_data(self._manager.settings.pgdata)
+        return 200, {"data": "".join(f"{key}: {value}\n" for key, value in control_data.items())}
 
     def _startup(self) -> Answer:
+        """Pass once the server accepts connections; some versions also pass while it rejects them."""
         if self._manager.fenced or self._manager.rewinding:
             return 200, "Skipped"
-        said = wire.ping()
-        passes = {"accepting"} | ({"rejecting"} if self._manager.level.get("startup_ok_rejecting") else set())
-        return (200, "OK") if said in passes else (500, f"server is not ready: {said}")
+        state = wire.ping()
+        if state == "accepting":
+            return 200, "OK"
+        if state == "rejecting" and self._manager.level.get("startup_ok_rejecting"):
+            return 200, "OK"
+        return 500, f"server is not ready: {state}"
 
     def _readiness(self) -> Answer:
         self._ready = self._manager.server.running and not self._manager.fenced and self._is_ready()
         return (200, "OK") if self._ready else (500, "instance is not ready yet")
 
     def _is_ready(self) -> bool:
+        """Return whether the server accepts connections and, on a standby, passes the spec's probe type."""
         probe = self._manager.cluster.get("spec", {}).get("probes", {}).get("readiness", {})
         kind = probe.get("type", "pg_isready")
         if wire.ping() != "accepting":
@@ -78,20 +83,27 @@ class Probes:
             return False
 
     def _liveness(self) -> Answer:
+        """Fail only for an isolated primary, which reaches neither the API nor any other instance."""
         manager = self._manager
         if not manager.level.get("isolation_check") or not manager.server.running:
             return 200, "OK"
-        silent = time.monotonic() - manager.api_seen > max(_API_SILENCE * manager.scale, 1.0)
-        if not silent or not manager.settings.holds_primary() or manager.api_answers(_ISOLATION):
+        is_api_silent = time.monotonic() - manager.api_seen > max(_API_SILENCE * manager.scale, 1.0)
+        if (
+            not is_api_silent
+            or not manager.settings.holds_primary()
+            or manager.api_answers(_ISOLATION_TIMEOUT)
+        ):
             return 200, "OK"
         states = manager.cluster.get("status", {}).get("instancesReportedState", {})
         others = [row["ip"] for name, row in states.items() if name != manager.settings.pod]
-        if not others or any(map(_reaches, others)):
+        if not others or any(map(_is_instance_reachable, others)):
             return 200, "OK"
         return 500, "liveness check failed: neither the API server nor any other instance can be reached"
 
     def _status(self) -> Answer:
-        manager, settings = self._manager, self._manager.settings
+        """Answer the operator's status poll. A fenced instance answers 200 although its server is down."""
+        manager = self._manager
+        settings = self._manager.settings
         base: dict[str, Any] = {
             "pod": {"metadata": {"name": settings.pod, "namespace": settings.namespace}},
             "isPodReady": self._ready,
@@ -113,9 +125,9 @@ class Probes:
             return 200, {**base, "mightBeUnavailableMaskedError": str(error)}
 
 
-def _reaches(address: str) -> bool:
+def _is_instance_reachable(address: str) -> bool:
     try:
-        socket.create_connection((address, STATUS_PORT), timeout=_ISOLATION).close()
+        socket.create_connection((address, STATUS_PORT), timeout=_ISOLATION_TIMEOUT).close()
     except OSError:
         return False
     return True

@@ -28,17 +28,17 @@ _ENFORCED = {
 }
 #: A lab-only file in the server's folder: while it exists, a recovery waits before its replay.
 HOLD = "hold"
-_DRAIN = 0.2
+_LOG_DRAIN_DELAY = 0.2
 
 
 def restore() -> int:
-    """One attempt. After a failure the Job starts another from the beginning."""
+    """Try the recovery once, and return the exit status. After a failure, the Job starts from scratch."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     logs.follow_collector()
     try:
         _restore(read())
     except (OSError, wire.ServerError) as error:
-        time.sleep(_DRAIN)
+        time.sleep(_LOG_DRAIN_DELAY)
         logs.error("Error while restoring a backup", error=str(error))
         logs.error("restore error", error=f"while restoring cluster: {error}")
         return 1
@@ -47,15 +47,16 @@ def restore() -> int:
 
 
 def _restore(settings: Settings) -> None:
+    """Unpack a base backup, replay WAL to the target, set up the accounts, and stop the server."""
     door = Door(settings)
-    told = door.cluster() or {}
-    recovery = told["cluster"]["spec"]["bootstrap"]["recovery"]
+    context = door.cluster() or {}
+    recovery = context["cluster"]["spec"]["bootstrap"]["recovery"]
     target = recovery.get("recoveryTarget") or {}
     commands.make_room(settings)
-    if told["archive"] and any(archive.folder(told["archive"]).glob("wals/*")):
+    if context["archive"] and any(archive.folder(context["archive"]).glob("wals/*")):
         raise OSError("WAL archive check failed: Expected empty archive")
     logs.info("Recovering from external cluster", sourceName=recovery.get("source"))
-    source = archive.folder(told["source"])
+    source = archive.folder(context["source"])
     backup = choose(archive.catalog(source), target)
     logs.info("Target backup found", backup=backup)
     if not (source / "wals" / backup["begin_wal"]).exists():
@@ -66,14 +67,14 @@ def _restore(settings: Settings) -> None:
     _unpack(source / "base" / backup["backup_id"], settings)
     while (source / HOLD).exists():
         time.sleep(0.1)
-    _configure(settings, told, target)
+    _configure(settings, context, target)
     server = Server(settings)
     server.start()
-    _until_promoted(server)
+    _wait_until_promoted(server)
     # The second start matters: its checkpoints remove replayed WAL and overwrite pg_control.
     _stop(server)
     server.start()
-    _until_promoted(server)
+    _wait_until_promoted(server)
     _make_application(server, recovery)
     for statement in door.initial_sql():
         server.sql(statement, 60.0)
@@ -82,7 +83,10 @@ def _restore(settings: Settings) -> None:
 
 
 def choose(catalog: list[Object], target: Object) -> Object:
-    """The named base backup, or the newest before the target. A target timeline admits only its own."""
+    """Return the base backup that the recovery target names, or else the newest backup before the target.
+
+    If the target names a timeline, only backups of that timeline qualify. Raise OSError if none does.
+    """
     if wanted := target.get("backupID"):
         for backup in catalog:
             if backup["backup_id"] == wanted:
@@ -91,19 +95,23 @@ def choose(catalog: list[Object], target: Object) -> Object:
     for backup in reversed(catalog):
         if target.get("targetTLI", "") not in {"", "latest", str(backup["timeline"])}:
             continue
-        if target.get("targetTime") and _time(backup["end_time_iso"]) > _time(target["targetTime"]):
+        if target.get("targetTime") and _parse_time(backup["end_time_iso"]) > _parse_time(
+            target["targetTime"]
+        ):
             continue
         if not target.get("targetLSN") or archive.lsn(backup["end_xlog"]) < archive.lsn(target["targetLSN"]):
             return backup
     raise OSError("no target backup found")
 
 
-def _time(text: str) -> dt.datetime:
+def _parse_time(text: str) -> dt.datetime:
+    """Parse an ISO 8601 time, assuming UTC if it has no time zone."""
     parsed = dt.datetime.fromisoformat(text)
     return parsed.replace(tzinfo=parsed.tzinfo or dt.UTC)
 
 
 def _unpack(backup: Path, settings: Settings) -> None:
+    """Extract a base backup and its tablespaces, and move pg_wal to the WAL volume if there is one."""
     logs.info("Starting barman-cloud-restore")
     _untar(backup / "base.tar", settings.pgdata)
     for line in (settings.pgdata / "tablespace_map").read_text(encoding="utf-8").splitlines():
@@ -121,24 +129,30 @@ def _untar(tar: Path, folder: Path) -> None:
             raise OSError("General error (exit code 4)")
 
 
-def _configure(settings: Settings, told: Object, target: Object) -> None:
-    """The new Cluster's parameters replace the source's, but what ALTER SYSTEM set there stays in force."""
-    tablespaces.make_folders(told["cluster"])
-    conf.write(settings, told)
-    archive.restore_from(told["source"])
+def _configure(settings: Settings, context: Object, target: Object) -> None:
+    """Write the configuration that replays the source's archive to `target` and then promotes.
+
+    The new Cluster's parameters replace the source's, but values set with ALTER SYSTEM stay in force.
+    """
+    tablespaces.make_folders(context["cluster"])
+    conf.write(settings, context)
+    archive.restore_from(context["source"])
     values = {f"recovery_target_{name}": target[key] for key, name in _TARGETS.items() if target.get(key)}
     if target.get("targetTime"):
-        values["recovery_target_time"] = _time(target["targetTime"]).isoformat(" ")
+        values["recovery_target_time"] = _parse_time(target["targetTime"]).isoformat(" ")
     if target.get("targetImmediate"):
         values["recovery_target"] = "immediate"
     values["recovery_target_inclusive"] = not target.get("exclusive")
     values |= {"recovery_target_action": "promote", "restore_command": conf.RESTORE_COMMAND}
     # A failing archiver delays the shutdown by seconds, so it runs only where its WAL is wanted later.
-    values |= {"archive_command": "false"} if told["archive"] else {"archive_mode": "off"}
+    if context["archive"]:
+        values["archive_command"] = "false"
+    else:
+        values["archive_mode"] = "off"
     control = conf.control_data(settings.pgdata)
-    wished = told["cluster"]["spec"].get("postgresql", {}).get("parameters", {})
+    from_spec = context["cluster"]["spec"].get("postgresql", {}).get("parameters", {})
     for key, name in _ENFORCED.items():
-        values[name] = max(int(control[f"{key} setting"]), int(wished.get(name, 0)))
+        values[name] = max(int(control[f"{key} setting"]), int(from_spec.get(name, 0)))
     text = "".join(f"{name} = '{value}'\n" for name, value in values.items())
     logs.info("Generated recovery configuration", configuration=text)
     (settings.pgdata / "override.conf").write_text(text, encoding="utf-8")
@@ -150,7 +164,7 @@ def _stop(server: Server) -> None:
     server.stop(fast(60.0))
 
 
-def _until_promoted(server: Server) -> None:
+def _wait_until_promoted(server: Server) -> None:
     try:
         while server.wait_accepting(float("inf")):
             if server.sql("SELECT pg_is_in_recovery()", 60.0) == [["f"]]:
@@ -162,13 +176,13 @@ def _until_promoted(server: Server) -> None:
 
 
 def application(recovery: Object) -> tuple[str, str]:
-    """The application's database and its owner, with the operator's defaults."""
+    """Return the application's database and its owner, with the operator's defaults."""
     database = recovery.get("database") or "app"
     return database, recovery.get("owner") or database
 
 
 def _make_application(server: Server, recovery: Object) -> None:
-    """Create that role and database if the recovered data lacks them."""
+    """Create the application's role and database if the recovered data lacks them."""
     database, owner = application(recovery)
     logs.info("Configuring new PostgreSQL instance")
     if [owner] not in server.sql("SELECT rolname FROM pg_roles", 60.0):

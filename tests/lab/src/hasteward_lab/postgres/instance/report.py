@@ -36,18 +36,18 @@ _SLOTS = (
 )
 
 
-def _flag(value: str | None) -> bool:
+def _is_true(value: str | None) -> bool:
     return value == "t"
 
 
 def ready_wal_files(settings: Settings) -> int:
-    """How many finished segments wait to be archived."""
+    """Return the number of WAL files that wait to be archived."""
     folder = settings.wal / "archive_status"
     return sum(1 for _ in folder.glob("*.ready")) if folder.exists() else 0
 
 
 def ask(settings: Settings) -> Report:
-    """Query the server; OSError or ServerError on failure."""
+    """Query the local server for its status report; raise OSError or ServerError on failure."""
     with wire.Connection(timeout=4.0) as connection:
         (row,) = connection.query(_COMMON)
         primary = row[0] == "f"
@@ -55,18 +55,18 @@ def ask(settings: Settings) -> Report:
             "systemID": row[1],
             "isPrimary": primary,
             "timeLineID": int(row[2] or 0),
-            "pendingRestart": _flag(row[3]),
+            "pendingRestart": _is_true(row[3]),
             "loadedConfigurationHash": row[4] or "",
             "currentLsn": row[5],
             "receivedLsn": row[6],
             "replayLsn": row[7],
-            "replayPaused": _flag(row[8]),
-            "isWalReceiverActive": _flag(row[9]),
+            "replayPaused": _is_true(row[8]),
+            "isWalReceiverActive": _is_true(row[9]),
             "currentWAL": row[10],
             "readyWalFiles": ready_wal_files(settings),
         }
         if primary:
-            report.update(_primary_part(connection))
+            report.update(_primary_fields(connection))
         elif divergence := _divergence(settings, report["replayLsn"]):
             report["divergence"] = divergence
     return {key: value for key, value in report.items() if value != ""}
@@ -74,24 +74,38 @@ def ask(settings: Settings) -> Report:
 
 def _divergence(settings: Settings, replayed: str) -> Report | None:
     """Describe why a standby cannot switch to the newest timeline whose history it has; None if it can."""
-    own = max((int(path.name[:8], 16) for path in settings.wal.glob("[0-9A-F]" * 24)), default=0)
+    # A segment's name has 24 hex digits, of which the first 8 are its timeline.
+    segments = settings.wal.glob("[0-9A-F]" * 24)
+    own_timeline = max((int(path.name[:8], 16) for path in segments), default=0)
     history = max(settings.wal.glob("*.history"), default=None)
-    if history is None or not 0 < own < int(history.stem, 16):
+    if history is None or not 0 < own_timeline < int(history.stem, 16):
         return None
-    rows = [line.split() for line in history.read_text(encoding="utf-8").splitlines()]
-    fork = next((row[1] for row in rows if row[:1] == [str(own)]), "")
+    fork = _fork_lsn(history.read_text(encoding="utf-8"), own_timeline)
     if fork and lsn(replayed) <= lsn(fork):
         return None
     return {
-        "timeLineID": own,
+        "timeLineID": own_timeline,
         "primaryTimeLineID": int(history.stem, 16),
         "forkLSN": fork,
         "replayLSN": replayed,
     }
 
 
-def _primary_part(connection: wire.Connection) -> Report:
-    archived, archived_at, failed, failed_at, works = connection.query(_ARCHIVER)[0]
+def _fork_lsn(history: str, timeline: int) -> str:
+    """Return the LSN at which a history file leaves `timeline`, or "" if it does not list that timeline.
+
+    A line of the file looks like `1  0/3000060  no recovery target specified`.
+    """
+    for line in history.splitlines():
+        fields = line.split()
+        if fields and fields[0] == str(timeline):
+            return fields[1]
+    return ""
+
+
+def _primary_fields(connection: wire.Connection) -> Report:
+    """Return the fields that only a primary reports: archiver, standbys and replication slots."""
+    archived, archived_at, failed, failed_at, is_archiving = connection.query(_ARCHIVER)[0]
     names = ("applicationName", "state", "sentLsn", "writeLsn", "flushLsn", "replayLsn", "syncState")
     replication = [
         {**dict(zip(names, row, strict=False)), "syncPriority": row[7]}
@@ -101,7 +115,7 @@ def _primary_part(connection: wire.Connection) -> Report:
         {
             "slotName": row[0],
             "slotType": row[1],
-            "active": _flag(row[2]),
+            "active": _is_true(row[2]),
             "restartLsn": row[3] or "",
             "walStatus": row[4] or "",
             "safeWalSize": int(row[5]) if row[5] else None,
@@ -113,7 +127,7 @@ def _primary_part(connection: wire.Connection) -> Report:
         "lastArchivedWALTime": archived_at,
         "lastFailedWAL": failed,
         "lastFailedWALTime": failed_at,
-        "isArchivingWAL": _flag(works),
+        "isArchivingWAL": _is_true(is_archiving),
         "replicationInfo": replication,
         "replicationSlotsInfo": slots,
     }

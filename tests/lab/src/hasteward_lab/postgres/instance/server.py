@@ -14,7 +14,7 @@ from . import logs, wire
 from .settings import SOCKETS, Settings
 
 _lock = threading.Lock()
-_own: set[int] = set()
+_spawned_pids: set[int] = set()
 
 
 def spawn(argv: list[str], *, merged: bool = True) -> subprocess.Popen[bytes]:
@@ -27,30 +27,31 @@ def spawn(argv: list[str], *, merged: bool = True) -> subprocess.Popen[bytes]:
             stderr=subprocess.STDOUT if merged else subprocess.DEVNULL,
             start_new_session=True,
         )
-        _own.add(process.pid)
+        _spawned_pids.add(process.pid)
     return process
 
 
 def run(argv: list[str], logger: str) -> int:
-    """Run a program to its end; its lines go to the log."""
+    """Run a program, log its output under the name `logger`, and return its exit status."""
     process = spawn(argv)
     assert process.stdout is not None
     logs.follow_raw(process.stdout, logger).join()
     code = process.wait()
-    _own.discard(process.pid)
+    _spawned_pids.discard(process.pid)
     return code
 
 
 def bury_orphans() -> None:
     """Reap orphaned zombies, as PID 1 must."""
-    me = os.getpid()
+    own_pid = os.getpid()
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError, IndexError, ValueError):
             fields = (folder / "stat").read_text(encoding="utf-8").rsplit(")", 1)[1].split()
             pid = int(folder.name)
-            if fields[0] == "Z" and int(fields[1]) == me:
+            state, parent_pid = fields[:2]  # the file reads `PID (NAME) STATE PPID ...`
+            if state == "Z" and int(parent_pid) == own_pid:
                 with _lock:
-                    if pid not in _own:
+                    if pid not in _spawned_pids:
                         os.waitpid(pid, os.WNOHANG)
 
 
@@ -64,11 +65,11 @@ class Server:
 
     @property
     def running(self) -> bool:
-        """Say whether the server's first process is there."""
+        """Whether the postmaster is running."""
         return self._process is not None and self._process.poll() is None
 
     def ended_code(self) -> int | None:
-        """The exit code of a server that exited unexpectedly; otherwise None."""
+        """Return the exit status if the server has exited unexpectedly, otherwise None."""
         if self._process is None or self.stopping:
             return None
         return self._process.poll()
@@ -81,7 +82,7 @@ class Server:
             path.unlink(missing_ok=True)
 
     def start(self) -> None:
-        """Start it and return at once."""
+        """Start the server without waiting for it to accept connections."""
         self.forget_stale_files()
         self.stopping = False
         self._process = spawn(["postgres", "-D", str(self._settings.pgdata)])
@@ -90,7 +91,7 @@ class Server:
         logs.info("postmaster started", postMasterPID=self._process.pid)
 
     def wait_accepting(self, seconds: float) -> bool:
-        """Wait till it answers; False when it ended or took too long."""
+        """Wait until the server accepts connections. Return False if it exits or `seconds` pass first."""
         deadline = time.monotonic() + seconds
         while self.running and time.monotonic() < deadline:
             if wire.ping() == "accepting":
@@ -99,7 +100,7 @@ class Server:
         return False
 
     def reload(self) -> None:
-        """Let it read its configuration again."""
+        """Make a running server reload its configuration."""
         if self._process and self.running:
             self._process.send_signal(signal.SIGHUP)
 
@@ -133,10 +134,10 @@ class Server:
 
 
 def smart(smart_seconds: float, fast_seconds: float) -> tuple[tuple[signal.Signals, float], ...]:
-    """Shutdown stages: smart, fast, immediate."""
+    """Return the stages for `Server.stop` that try a smart, then a fast, then an immediate shutdown."""
     return ((signal.SIGTERM, smart_seconds), *fast(fast_seconds))
 
 
 def fast(seconds: float) -> tuple[tuple[signal.Signals, float], ...]:
-    """Shutdown stages: fast, immediate."""
+    """Return the stages for `Server.stop` that try a fast, then an immediate shutdown."""
     return ((signal.SIGINT, seconds), (signal.SIGQUIT, 10.0))

@@ -20,7 +20,8 @@ DATA = Path("/var/lib/postgresql/data")
 WAL_VOLUME = Path("/var/lib/postgresql/wal")
 TABLESPACES = Path("/var/lib/postgresql/tablespaces")
 REPLICATION_USER = "streaming_replica"
-LOCAL_PORT, STATUS_PORT = 8010, 8000
+LOCAL_PORT = 8010
+STATUS_PORT = 8000
 
 
 @dataclass(frozen=True)
@@ -55,34 +56,35 @@ class Settings:
 
 
 def read() -> Settings:
-    """Read the environment of the container."""
-    told: dict[str, Any] = json.loads(HANDSHAKE.read_bytes())
+    """Read the settings from the container's environment and the lab's handshake file."""
+    handshake: dict[str, Any] = json.loads(HANDSHAKE.read_bytes())
     env = os.environ
     return Settings(
         pod=env["POD_NAME"],
         namespace=env["NAMESPACE"],
         cluster=env["CLUSTER_NAME"],
         pgdata=Path(env["PGDATA"]),
-        door=(told["host"], int(told["port"])),
-        token=told["token"],
+        door=(handshake["host"], int(handshake["port"])),
+        token=handshake["token"],
     )
 
 
 def slot_name(prefix: str, pod: str) -> str:
-    """A member's slot name; each run of invalid characters becomes one underscore."""
-    name, last_was_other = "", False
+    """Return a member's replication slot name. Each run of invalid characters becomes one underscore."""
+    name = ""
+    previous_was_invalid = False
     for char in pod.lower():
-        plain = (char.isascii() and char.isalnum()) or char == "_"
-        if plain:
+        is_valid = (char.isascii() and char.isalnum()) or char == "_"
+        if is_valid:
             name += char
-        elif not last_was_other:
+        elif not previous_was_invalid:
             name += "_"
-        last_was_other = not plain
+        previous_was_invalid = not is_valid
     return prefix + name
 
 
 def conninfo(host: str, application: str) -> str:
-    """The connection string for replication from the primary."""
+    """Return the connection string with which the replication user connects to `host`."""
     parts = {
         "host": host,
         "user": REPLICATION_USER,

@@ -20,13 +20,13 @@ _REMOTE = (
 
 
 def wish(cluster: dict[str, Any]) -> tuple[bool, str, float]:
-    """The slot settings: enabled, name prefix, and the synchronization interval in seconds."""
-    row = cluster.get("spec", {}).get("replicationSlots", {})
-    ha = row.get("highAvailability", {})
+    """Return the slot settings: whether enabled, the name prefix, and the update interval in seconds."""
+    options = cluster.get("spec", {}).get("replicationSlots", {})
+    ha = options.get("highAvailability", {})
     return (
         ha.get("enabled", True),
         ha.get("slotPrefix", "_cnpg_"),
-        float(row.get("updateInterval", 30)),
+        float(options.get("updateInterval", 30)),
     )
 
 
@@ -38,43 +38,43 @@ def on_primary(server: Server, settings: Settings, cluster: dict[str, Any]) -> N
     members = [name for name in members if not diverged.get(name, {}).get("parked")]
     wanted = {slot_name(prefix, name) for name in members if name != settings.pod} if enabled else set()
     with wire.Connection() as connection:
-        there = {str(row[0]): row[1] == "t" for row in connection.query(_LOCAL)}
-        for name in sorted(wanted - set(there)):
+        existing = {str(slot): active == "t" for slot, active, _, _ in connection.query(_LOCAL)}
+        for name in sorted(wanted - set(existing)):
             connection.query(f"SELECT pg_create_physical_replication_slot('{name}')")
             logs.info("Created HA replication slot", slotName=name)
         if not members:
             return
-        for name, active in there.items():
+        for name, active in existing.items():
             if name.startswith(prefix) and name not in wanted and not active:
                 connection.query(f"SELECT pg_drop_replication_slot('{name}')")
                 logs.info("Dropped HA replication slot", slotName=name)
 
 
 def on_standby(settings: Settings, cluster: dict[str, Any]) -> None:
-    """Copy the primary's physical slots, those of users too, so that they are of use after a failover."""
+    """Mirror the primary's physical slots, including user-created slots, so that they survive a failover."""
     enabled, prefix, _ = wish(cluster)
-    users = cluster.get("spec", {}).get("replicationSlots", {}).get("synchronizeReplicas", {})
+    user_slots = cluster.get("spec", {}).get("replicationSlots", {}).get("synchronizeReplicas", {})
 
     def copied(name: str) -> bool:
         if name.startswith(prefix):
             return enabled
-        excluded = any(re.search(pattern, name) for pattern in users.get("excludePatterns", []))
-        return users.get("enabled", True) and not excluded
+        excluded = any(re.search(pattern, name) for pattern in user_slots.get("excludePatterns", []))
+        return user_slots.get("enabled", True) and not excluded
 
-    own = slot_name(prefix, settings.pod)
+    own_slot = slot_name(prefix, settings.pod)
     with wire.Connection(settings.service) as primary:
-        remote = {str(row[0]): (row[1], row[2] == "t") for row in primary.query(_REMOTE)}
+        remote = {str(slot): (lsn, has_xmin == "t") for slot, lsn, has_xmin in primary.query(_REMOTE)}
     with wire.Connection() as local:
-        for row in local.query(_LOCAL):
-            name = str(row[0])
-            stale = name == own or name not in remote or row[3] == "t"
-            if copied(name) and stale and row[1] != "t":
+        for slot, active, _lsn, has_xmin in local.query(_LOCAL):
+            name = str(slot)
+            stale = name == own_slot or name not in remote or has_xmin == "t"
+            if copied(name) and stale and active != "t":
                 local.query(f"SELECT pg_drop_replication_slot('{name}')")
-        there = {str(row[0]): row[2] for row in local.query(_LOCAL)}
+        existing = {str(slot) for slot, _, _, _ in local.query(_LOCAL)}
         for name, (position, holds_xmin) in remote.items():
-            if not copied(name) or name == own or holds_xmin:
+            if not copied(name) or name == own_slot or holds_xmin:
                 continue
-            if name not in there:
+            if name not in existing:
                 reserve = "true" if position else "false"
                 local.query(f"SELECT pg_create_physical_replication_slot('{name}', {reserve})")
             if position:
@@ -82,6 +82,7 @@ def on_standby(settings: Settings, cluster: dict[str, Any]) -> None:
 
 
 def _advance(local: wire.Connection, name: str, position: str) -> None:
+    """Move a standby's slot forward to `position`, provided the standby has replayed that far."""
     where = (
         f"slot_name = '{name}' AND restart_lsn < '{position}' AND '{position}' <= pg_last_wal_replay_lsn()"
     )

@@ -6,26 +6,29 @@ from typing import Any
 
 
 def standbys(cluster: dict[str, Any]) -> tuple[str, int, list[str]]:
-    """Method, number and names of the synchronous standbys; no names if none is configured or exists."""
-    wish = cluster.get("spec", {}).get("postgresql", {}).get("synchronous") or {}
+    """Return the method, required number and names of the synchronous standbys.
+
+    The list of names is empty if synchronous replication is off or there is no standby.
+    """
+    options = cluster.get("spec", {}).get("postgresql", {}).get("synchronous") or {}
     status = cluster.get("status", {})
-    if not wish:
+    if not options:
         return "", 0, []
     members = [name for name in status.get("instanceNames", []) if name != status.get("currentPrimary")]
-    if wish.get("dataDurability", "required") == "preferred":
+    if options.get("dataDurability", "required") == "preferred":
         healthy = status.get("instancesStatus", {}).get("healthy", [])
         members = [name for name in members if name in healthy]
-    members = members[: wish.get("maxStandbyNamesFromCluster", len(members))]
-    names = [*wish.get("standbyNamesPre", []), *members, *wish.get("standbyNamesPost", [])]
-    number = int(wish.get("number", 1))
-    if wish.get("dataDurability") == "preferred":
+    members = members[: options.get("maxStandbyNamesFromCluster", len(members))]
+    names = [*options.get("standbyNamesPre", []), *members, *options.get("standbyNamesPost", [])]
+    number = int(options.get("number", 1))
+    if options.get("dataDurability") == "preferred":
         # With `preferred` durability, require no more standbys than are available.
         number = min(number, len(names))
-    return str(wish.get("method", "any")).upper(), number, names
+    return str(options.get("method", "any")).upper(), number, names
 
 
 def setting(cluster: dict[str, Any]) -> str:
-    """The value of synchronous_standby_names."""
+    """Return the value of synchronous_standby_names, such as `ANY 1 ("pg-2","pg-3")`."""
     method, number, names = standbys(cluster)
     if not names or not number:
         return ""
@@ -34,9 +37,9 @@ def setting(cluster: dict[str, Any]) -> str:
 
 
 def quorum(cluster: dict[str, Any]) -> dict[str, Any] | None:
-    """What the primary reports for a quorum failover; None where none is asked for."""
-    wish = cluster.get("spec", {}).get("postgresql", {}).get("synchronous") or {}
-    if not wish.get("failoverQuorum"):
+    """Return the FailoverQuorum status that the primary reports, or None if quorum failover is off."""
+    options = cluster.get("spec", {}).get("postgresql", {}).get("synchronous") or {}
+    if not options.get("failoverQuorum"):
         return None
     method, number, names = standbys(cluster)
     primary = cluster.get("status", {}).get("currentPrimary", "")

@@ -10,7 +10,7 @@ from .settings import TABLESPACES
 
 
 def make_folders(cluster: dict[str, Any]) -> None:
-    """Make the folders, on every instance and before its server starts: replay needs them."""
+    """Create the tablespace directories. WAL replay needs them on every instance before its server starts."""
     for row in cluster.get("spec", {}).get("tablespaces") or []:
         folder = TABLESPACES / row["name"] / "data"
         if folder.parent.exists():
@@ -18,7 +18,7 @@ def make_folders(cluster: dict[str, Any]) -> None:
 
 
 def declared(cluster: dict[str, Any]) -> list[dict[str, str]]:
-    """The expected `tablespacesStatus` once all declared tablespaces exist."""
+    """Return the `tablespacesStatus` that is expected once all declared tablespaces exist."""
     return [
         {
             "name": row["name"],
@@ -30,10 +30,10 @@ def declared(cluster: dict[str, Any]) -> list[dict[str, str]]:
 
 
 def make(server: Server, rows: list[dict[str, str]]) -> None:
-    """Make those that are missing; ServerError while the server cannot."""
-    there = {row[0] for row in server.sql("SELECT spcname FROM pg_tablespace")}
+    """Create the missing tablespaces; raise ServerError if the server cannot do so yet."""
+    existing = {row[0] for row in server.sql("SELECT spcname FROM pg_tablespace")}
     for row in rows:
-        if row["name"] not in there:
+        if row["name"] not in existing:
             folder = TABLESPACES / row["name"] / "data"
             with wire.Connection(timeout=30.0) as connection:
                 connection.query(

@@ -16,12 +16,12 @@ Answer = tuple[int, str | dict[str, Any]]
 # Path, and whether the caller showed a client certificate.
 Handler = Callable[[str, bool], Answer]
 
-_PATIENCE = 5.0
+_TIMEOUT = 5.0
 _LONGEST_REQUEST = 65536
 
 
 def serve(handler: Handler) -> None:
-    """Answer on both ports; returns at once."""
+    """Start background threads that serve the TLS status port and the plain local port."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(CERTIFICATES / "server.crt", CERTIFICATES / "server.key")
     tls.load_verify_locations(CERTIFICATES / "client-ca.crt")
@@ -34,11 +34,12 @@ def serve(handler: Handler) -> None:
 def _accept(listening: socket.socket, tls: ssl.SSLContext | None, handler: Handler) -> None:
     while True:
         connection, _ = listening.accept()
-        threading.Thread(target=_answer, args=(connection, tls, handler), daemon=True).start()
+        threading.Thread(target=_serve_connection, args=(connection, tls, handler), daemon=True).start()
 
 
-def _answer(connection: socket.socket, tls: ssl.SSLContext | None, handler: Handler) -> None:
-    connection.settimeout(_PATIENCE)
+def _serve_connection(connection: socket.socket, tls: ssl.SSLContext | None, handler: Handler) -> None:
+    """Serve one request. A caller on the plain local port counts as having a client certificate."""
+    connection.settimeout(_TIMEOUT)
     with contextlib.suppress(OSError), connection:
         certified = tls is None
         stream = connection
@@ -46,12 +47,13 @@ def _answer(connection: socket.socket, tls: ssl.SSLContext | None, handler: Hand
             stream = tls.wrap_socket(connection, server_side=True)
             certified = bool(stream.getpeercert())
         with stream:
-            path = _path(stream)
+            path = _read_request_path(stream)
             if path:
-                _send(stream, handler(path, certified))
+                _send_response(stream, handler(path, certified))
 
 
-def _path(stream: socket.socket) -> str:
+def _read_request_path(stream: socket.socket) -> str:
+    """Read an HTTP request and return its path without the query; "" if it is incomplete or too long."""
     data = b""
     while b"\r\n\r\n" not in data:
         block = stream.recv(4096)
@@ -62,13 +64,17 @@ def _path(stream: socket.socket) -> str:
     return parts[1].decode(errors="replace").split("?")[0] if len(parts) > 1 else ""
 
 
-def _send(stream: socket.socket, answer: Answer) -> None:
-    code, said = answer
-    kind = "text/plain; charset=utf-8" if isinstance(said, str) else "application/json"
-    body = (said if isinstance(said, str) else json.dumps(said)).encode()
-    words = {200: "OK", 401: "Unauthorized", 404: "Not Found", 500: "Internal Server Error"}
+def _send_response(stream: socket.socket, answer: Answer) -> None:
+    code, content = answer
+    if isinstance(content, str):
+        content_type = "text/plain; charset=utf-8"
+        body = content.encode()
+    else:
+        content_type = "application/json"
+        body = json.dumps(content).encode()
+    reasons = {200: "OK", 401: "Unauthorized", 404: "Not Found", 500: "Internal Server Error"}
     head = (
-        f"HTTP/1.1 {code} {words.get(code, 'Error')}\r\nContent-Type: {kind}\r\n"
+        f"HTTP/1.1 {code} {reasons.get(code, 'Error')}\r\nContent-Type: {content_type}\r\n"
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
     )
     stream.sendall(head.encode() + body)

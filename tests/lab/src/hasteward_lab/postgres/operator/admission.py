@@ -25,17 +25,18 @@ _FIXED = re.compile(
 
 
 class Admission:
-    """Sees every write, also of an annotation, but not of the status. It validates recoveries."""
+    """The webhooks that every write must pass, even of an annotation. Status writes are exempt."""
 
     def __init__(self) -> None:
         self.up = True
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """One for each kind."""
+        """Return a webhook for each of the operator's kinds."""
         kinds = (CLUSTERS, BACKUPS, SCHEDULED_BACKUPS)
         return {resource: partial(self._admit, resource.kind.lower()) for resource in kinds}
 
     def _admit(self, kind: str, new: Object, _old: Object | None) -> None:
+        """Reject any write while the operator is down, and an invalid Cluster with `bootstrap.recovery`."""
         if not self.up:
             raise ApiError(
                 500,
@@ -44,14 +45,20 @@ class Admission:
                 '?timeout=10s": no endpoints available for service "cnpg-webhook-service"',
             )
         recovers = "recovery" in new.get("spec", {}).get("bootstrap", {})
-        if recovers and (causes := [cause(*fault) for fault in _faults(new)]):
+        if not recovers:
+            return
+        causes = [cause(field, message) for field, message in _validation_errors(new)]
+        if causes:
             raise invalid("Cluster", CLUSTERS.group, new["metadata"]["name"], causes)
 
 
-def _faults(cluster: Object) -> Iterator[tuple[str, str]]:
-    spec, field = cluster["spec"], "spec.bootstrap.recovery"
+def _validation_errors(cluster: Object) -> Iterator[tuple[str, str]]:
+    """Yield the field and message of each validation error in a Cluster with `bootstrap.recovery`."""
+    spec = cluster["spec"]
+    field = "spec.bootstrap.recovery"
     recovery = spec["bootstrap"]["recovery"]
-    source, target = recovery.get("source"), recovery.get("recoveryTarget", {})
+    source = recovery.get("source")
+    target = recovery.get("recoveryTarget", {})
     if not re.fullmatch(r"[a-z]([-a-z0-9]{0,48}[a-z0-9])?", cluster["metadata"]["name"]):
         yield "metadata.name", "cluster name must be a valid DNS label of at most 50 characters"
     if source and source not in [row["name"] for row in spec.get("externalClusters", [])]:

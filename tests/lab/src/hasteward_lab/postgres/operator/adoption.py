@@ -16,8 +16,11 @@ _SOON = 1.0
 
 
 def step(desk: Desk, maker: Maker, view: View) -> float | None:
-    """One adoption step of a new Cluster; None if there is nothing left to adopt."""
-    orphans = [claim for claim in view.claims if _orphan(claim)]
+    """Let a Cluster without a primary adopt orphaned PVCs, after deleting any orphaned pods.
+
+    Return the requeue delay, or None if there is nothing to adopt.
+    """
+    orphans = [claim for claim in view.claims if _is_orphan(claim)]
     if view.status.get("currentPrimary") or view.status.get("targetPrimary") or not orphans:
         return None
     pods = [pod for pod in view.pods if not pod["metadata"].get("ownerReferences")]
@@ -31,7 +34,7 @@ def step(desk: Desk, maker: Maker, view: View) -> float | None:
         desk.change(
             CLAIMS, claim, lambda item: item["metadata"].update(ownerReferences=maker.owner(block=False))
         )
-    primary = _primary(orphans)
+    primary = _choose_primary(orphans)
 
     def restored(status: Object) -> None:
         status.update(
@@ -43,13 +46,15 @@ def step(desk: Desk, maker: Maker, view: View) -> float | None:
     return _SOON
 
 
-def _orphan(claim: Object) -> bool:
+def _is_orphan(claim: Object) -> bool:
+    """Return whether a PVC belonged to an instance, has no owner, and is not being deleted."""
     meta = claim["metadata"]
-    owned, serial = meta.get("ownerReferences"), (meta.get("annotations") or {}).get("cnpg.io/nodeSerial")
+    owned = meta.get("ownerReferences")
+    serial = (meta.get("annotations") or {}).get("cnpg.io/nodeSerial")
     return bool(not owned and serial and not terminating(claim))
 
 
-def _primary(claims: list[Object]) -> str:
-    """The instance whose claim is labelled primary, or else the one with the highest serial."""
+def _choose_primary(claims: list[Object]) -> str:
+    """Return the instance whose PVC is labelled primary, or else the instance with the highest serial."""
     marked = [claim for claim in claims if label(claim, "cnpg.io/instanceRole") == "primary"]
     return max((instance_of(claim) for claim in marked or claims), key=serial_of)

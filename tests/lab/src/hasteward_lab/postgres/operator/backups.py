@@ -23,16 +23,17 @@ if TYPE_CHECKING:
     from hasteward_lab.postgres.operator.desk import Desk
     from hasteward_lab.postgres.operator.loop import Loop
 
-_RETRY, _TAKES = 30.0, 5.0
+_RETRY = 30.0
+_BACKUP_DURATION = 5.0
 #: how long a backup to an object store waits for a failing WAL archive, and how often it looks
-_ARCHIVE_PATIENCE, _ARCHIVE_LOOK = 540.0, 5.0
+_ARCHIVE_TIMEOUT, _ARCHIVE_POLL_INTERVAL = 540.0, 5.0
 #: a Backup never leaves this phase, and keeps its place as the oldest until it is deleted
 _STUCK = "walArchivingFailing"
 _FINAL = {"completed", "failed"}
 
 
 class Backups:
-    """Takes the Backup objects of one cluster through their phases; only those of Barman store anything."""
+    """Takes one cluster's Backup objects through their phases. Only Barman backups store any data."""
 
     def __init__(self, desk: Desk, loop: Loop, kubelet: Kubelet, scale: float) -> None:
         self._kubelet = kubelet
@@ -40,9 +41,9 @@ class Backups:
         self._loop = loop
         self._scale = scale
         self._wake = asyncio.Event()
-        desk.store.on_change(self._changed)
+        desk.store.on_change(self._on_change)
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
         if event.resource == BACKUPS and (event.before is None or event.after is None):
             self._wake.set()
 
@@ -51,26 +52,30 @@ class Backups:
         while True:
             await self._wake.wait()
             self._wake.clear()
-            while rows := self._unfinished():
+            while queue := self._unfinished():
                 if not self._loop.is_up:
                     await asyncio.sleep(_RETRY * self._scale)
-                elif rows[0].get("status", {}).get("phase") == _STUCK:
-                    for backup in rows[1:]:
-                        self._write(backup, {"phase": "pending"})
+                elif queue[0].get("status", {}).get("phase") == _STUCK:
+                    for backup in queue[1:]:
+                        self._write_status(backup, {"phase": "pending"})
                     break
                 else:
-                    await self._take(rows[0])
+                    await self._process(queue[0])
 
     def _unfinished(self) -> list[Object]:
-        rows = [
-            row
-            for row in self._desk.store.listing(BACKUPS, self._desk.namespace)
-            if row["spec"].get("cluster", {}).get("name") == self._desk.name
-            and row.get("status", {}).get("phase") not in _FINAL
+        """Return this cluster's Backups that have neither completed nor failed, oldest first."""
+        backups = [
+            backup
+            for backup in self._desk.store.listing(BACKUPS, self._desk.namespace)
+            if backup["spec"].get("cluster", {}).get("name") == self._desk.name
+            and backup.get("status", {}).get("phase") not in _FINAL
         ]
-        return sorted(rows, key=lambda row: (row["metadata"]["creationTimestamp"], name_of(row)))
+        return sorted(backups, key=lambda backup: (backup["metadata"]["creationTimestamp"], name_of(backup)))
 
-    async def _take(self, backup: Object) -> None:
+    async def _process(self, backup: Object) -> None:
+        """Run a Backup, fail it if the Cluster does not allow it, or leave it pending until a pod is
+        ready.
+        """
         view = self._desk.look()
         if view is None:
             return
@@ -78,51 +83,62 @@ class Backups:
         reason, message = _refusal(view, backup["spec"], method)
         if reason:
             self._desk.event(backup, reason, message, "Warning")
-            self._write(backup, {"phase": "failed", "method": method, "error": message})
+            self._write_status(backup, {"phase": "failed", "method": method, "error": message})
             return
-        pod = _target(view, backup["spec"].get("target") or _preferred(view))
+        pod = _target_pod(view, backup["spec"].get("target") or _default_target_policy(view))
         if pod is None or view.status.get("phase") != HEALTHY:
             self._desk.event(backup, "BackupPending", "The target pod is not ready", "Warning")
-            self._write(backup, {"phase": "pending", "method": method})
+            self._write_status(backup, {"phase": "pending", "method": method})
             await asyncio.sleep(_RETRY * self._scale)
             return
         await self._execute(view.cluster, backup, method, pod)
 
     async def _execute(self, cluster: Object, backup: Object, method: str, pod: Object) -> None:
-        container = pod["status"]["containerStatuses"][0]["containerID"]
-        begun: Object = {"phase": "started", "method": method, "startedAt": now()}
-        begun["instanceID"] = {"podName": name_of(pod), "ContainerID": container}
+        """Run a Backup on `pod`, and record its progress in its status, in Events and on the Cluster."""
+        container_id = pod["status"]["containerStatuses"][0]["containerID"]
+        started_status: Object = {"phase": "started", "method": method, "startedAt": now()}
+        started_status["instanceID"] = {"podName": name_of(pod), "ContainerID": container_id}
         self._desk.event(backup, "Starting", f"Starting backup for cluster {self._desk.name}")
-        self._write(backup, begun)
-        self._condition("False", "BackupStarted", "New Backup starting up")
+        self._write_status(backup, started_status)
+        self._set_last_backup_condition("False", "BackupStarted", "New Backup starting up")
         # A plugin's backup is never `running`; an object store's is.
         if method == "barmanObjectStore":
-            self._write(backup, {"phase": "running"})
-            if not await self._archive_works():
-                self._write(backup, {"phase": _STUCK})
+            self._write_status(backup, {"phase": "running"})
+            if not await self._wait_for_archiving():
+                self._write_status(backup, {"phase": _STUCK})
                 return
-        (catalog, text), _ = await asyncio.gather(
-            self._base_backup(backup, method, pod), asyncio.sleep(_TAKES * self._scale)
+        (catalog, error), _ = await asyncio.gather(
+            self._base_backup(backup, method, pod), asyncio.sleep(_BACKUP_DURATION * self._scale)
         )
-        there = (self._desk.look() or View({}, (), (), ())).pod(name_of(pod))
-        rows = (there or {}).get("status", {}).get("containerStatuses", [])
-        if not there or not ready(there) or rows[0]["containerID"] != container:
-            text = "instance manager restarted while the backup was running"
-            self._desk.event(backup, "InstanceManagerRestarted", text, "Warning")
-        if text:
-            self._write(backup, {"phase": "failed", "error": text})
-            self._condition("False", "LastBackupFailed", text)
+        if not self._is_still_running(name_of(pod), container_id):
+            error = "instance manager restarted while the backup was running"
+            self._desk.event(backup, "InstanceManagerRestarted", error, "Warning")
+        if error:
+            self._write_status(backup, {"phase": "failed", "error": error})
+            self._set_last_backup_condition("False", "LastBackupFailed", error)
             return
-        status = await self._done(backup, method)
+        status = await self._finalize(backup, method)
         if catalog:
             status |= stores.backup_status(cluster, method, catalog[-1])
             stores.publish_window(self._desk.store, cluster, method, catalog)
-        self._write(backup, status)
+        self._write_status(backup, status)
         self._desk.event(backup, "Completed", "Backup completed")
-        self._condition("True", "LastBackupSucceeded", "Backup was successful")
+        self._set_last_backup_condition("True", "LastBackupSucceeded", "Backup was successful")
+
+    def _is_still_running(self, pod_name: str, container_id: str) -> bool:
+        """Return whether the pod is ready and its container has not been replaced."""
+        view = self._desk.look()
+        pod = view.pod(pod_name) if view else None
+        if not pod or not ready(pod):
+            return False
+        containers = pod.get("status", {}).get("containerStatuses", [])
+        return bool(containers[0]["containerID"] == container_id)
 
     async def _base_backup(self, backup: Object, method: str, pod: Object) -> tuple[list[Object], str]:
-        """The catalog after a base backup in that pod, or the error; neither if Barman is not asked."""
+        """Take a base backup in the pod, and return the new catalog and an error message.
+
+        One of the two is empty. Both are empty if the Backup does not use Barman.
+        """
         plugin = backup["spec"].get("pluginConfiguration", {}).get("name")
         if method != "barmanObjectStore" and plugin != PLUGIN:
             return [], ""
@@ -136,38 +152,41 @@ class Backups:
             return [], f"exit status {process.returncode}: {errors.decode()[-200:]}"
         return json.loads(out), ""
 
-    async def _archive_works(self) -> bool:
-        for _ in range(int(_ARCHIVE_PATIENCE / _ARCHIVE_LOOK)):
+    async def _wait_for_archiving(self) -> bool:
+        """Wait while the ContinuousArchiving condition is False. Return False if it stays so for too long."""
+        for _ in range(int(_ARCHIVE_TIMEOUT / _ARCHIVE_POLL_INTERVAL)):
             view = self._desk.look()
             rows = view.status.get("conditions", []) if view else []
             if not any(row["type"] == "ContinuousArchiving" and row["status"] == "False" for row in rows):
                 return True
-            await asyncio.sleep(_ARCHIVE_LOOK * self._scale)
+            await asyncio.sleep(_ARCHIVE_POLL_INTERVAL * self._scale)
         return False
 
-    async def _done(self, backup: Object, method: str) -> Object:
+    async def _finalize(self, backup: Object, method: str) -> Object:
         """Build the completed status. Volume snapshots first pass through `finalizing`."""
         ended: Object = {"phase": "completed", "stoppedAt": now()}
         if method == "volumeSnapshot":
             element = {"name": name_of(backup), "type": "PG_DATA"}
-            self._write(backup, {"phase": "finalizing", "snapshotBackupStatus": {"elements": [element]}})
-            await asyncio.sleep(_TAKES * self._scale)
+            self._write_status(
+                backup, {"phase": "finalizing", "snapshotBackupStatus": {"elements": [element]}}
+            )
+            await asyncio.sleep(_BACKUP_DURATION * self._scale)
             return ended | {"backupName": name_of(backup)}
         name = f"backup-{secrets.token_hex(6)}"
         return ended | {"backupId": name, "backupName": name}
 
-    def _write(self, backup: Object, fields: Object) -> None:
+    def _write_status(self, backup: Object, fields: Object) -> None:
         """Merge fields into the status, unless the Backup has been deleted."""
-        found = self._desk.store.find(BACKUPS, self._desk.namespace, name_of(backup))
-        if found is None:
+        stored = self._desk.store.find(BACKUPS, self._desk.namespace, name_of(backup))
+        if stored is None:
             return
-        found["status"] = {**found.get("status", {}), **fields}
+        stored["status"] = {**stored.get("status", {}), **fields}
         try:
-            self._desk.store.update(BACKUPS, found, status=True)
+            self._desk.store.update(BACKUPS, stored, status=True)
         except ApiError:
             self._wake.set()
 
-    def _condition(self, value: str, reason: str, message: str) -> None:
+    def _set_last_backup_condition(self, value: str, reason: str, message: str) -> None:
         def change(cluster: Object) -> None:
             set_condition(cluster.setdefault("status", {}), "LastBackupSucceeded", value, reason, message)
 
@@ -175,7 +194,7 @@ class Backups:
 
 
 def _refusal(view: View, spec: Object, method: str) -> tuple[str, str]:
-    """Why a backup cannot start, as Event reason and message; both are empty if it can."""
+    """Return why a backup cannot start, as Event reason and message. Both are empty if it can start."""
     if view.annotation("cnpg.io/hibernation") == "on":
         return "ClusterIsHibernated", "cannot backup a hibernated cluster"
     configured: dict[str, Any] = view.spec.get("backup") or {}
@@ -191,14 +210,14 @@ def _refusal(view: View, spec: Object, method: str) -> tuple[str, str]:
     return "", ""
 
 
-def _preferred(view: View) -> str:
+def _default_target_policy(view: View) -> str:
     return str((view.spec.get("backup") or {}).get("target", "prefer-standby"))
 
 
-def _target(view: View, wish: str) -> Object | None:
-    """The pod that takes a backup: a ready standby with `prefer-standby`, otherwise the primary."""
+def _target_pod(view: View, policy: str) -> Object | None:
+    """Return the pod to back up: a standby with `prefer-standby`, else the primary; None if not ready."""
     primary = view.pod(str(view.status.get("currentPrimary")))
     standbys = [pod for pod in view.pods if pod is not primary and ready(pod)]
-    if wish == "prefer-standby" and standbys:
+    if policy == "prefer-standby" and standbys:
         return standbys[0]
     return primary if primary and ready(primary) else None

@@ -29,46 +29,58 @@ class Schedule:
 
     @classmethod
     def parse(cls, text: str) -> Schedule:
-        """Read a schedule; ValueError says what is wrong with it."""
+        """Parse a schedule such as `0 30 2 * * *` or `@daily`; raise ValueError if it is invalid."""
         words = _NAMED.get(text.strip(), text).split()
         if len(words) != len(_RANGES):
             raise ValueError(f"expected exactly 6 fields, found {len(words)}: {words}")
-        fields = tuple(_field(word, *limits) for word, limits in zip(words, _RANGES, strict=True))
-        return cls(fields, words[3][0] in "*?", words[5][0] in "*?")
+        fields = tuple(_parse_field(word, *limits) for word, limits in zip(words, _RANGES, strict=True))
+        day, _month, weekday = words[3:]
+        return cls(fields, open_day=day.startswith(("*", "?")), open_weekday=weekday.startswith(("*", "?")))
 
     def after(self, moment: dt.datetime) -> dt.datetime | None:
-        """The first time later than a moment; None when there never is one."""
-        begin = moment.replace(microsecond=0) + dt.timedelta(seconds=1)
+        """Return the first scheduled time after `moment`, or None if the schedule never matches."""
+        earliest = moment.replace(microsecond=0) + dt.timedelta(seconds=1)
         seconds, minutes, hours = (sorted(row) for row in self.fields[:3])
         for ahead in range(_DAYS):
-            day = begin.date() + dt.timedelta(days=ahead)
-            if not self._holds(day):
+            day = earliest.date() + dt.timedelta(days=ahead)
+            if not self._matches_date(day):
                 continue
             for hour in hours:
                 for minute in minutes:
                     for second in seconds:
-                        found = dt.datetime.combine(day, dt.time(hour, minute, second), begin.tzinfo)
-                        if found >= begin:
-                            return found
+                        candidate = dt.datetime.combine(day, dt.time(hour, minute, second), earliest.tzinfo)
+                        if candidate >= earliest:
+                            return candidate
         return None
 
-    def _holds(self, day: dt.date) -> bool:
-        in_month, in_week = day.day in self.fields[3], day.isoweekday() % 7 in self.fields[5]
-        if day.month not in self.fields[4]:
+    def _matches_date(self, day: dt.date) -> bool:
+        """Return whether the schedule runs on a date. If day and weekday are both set, one is enough."""
+        days, months, weekdays = self.fields[3:]
+        if day.month not in months:
             return False
-        return in_month and in_week if self.open_day or self.open_weekday else in_month or in_week
+        day_matches = day.day in days
+        weekday_matches = day.isoweekday() % 7 in weekdays
+        if self.open_day or self.open_weekday:
+            return day_matches and weekday_matches
+        return day_matches or weekday_matches
 
 
-def _field(word: str, least: int, most: int) -> frozenset[int]:
-    found: set[int] = set()
+def _parse_field(word: str, least: int, most: int) -> frozenset[int]:
+    """Return the values that a cron field allows, such as `*`, `1,5-7` or `10/15`."""
+    values: set[int] = set()
     for part in word.split(","):
-        read = _PART.fullmatch(part)
-        if not read:
+        match = _PART.fullmatch(part)
+        if not match:
             raise ValueError(f"failed to parse {part!r}")
-        begin, _, end = read[1].partition("-")
-        first = least if begin in "*?" else int(begin)
-        last = most if begin in "*?" or (read[2] and not end) else int(end or begin)
+        span, step = match.groups()
+        begin, _, end = span.partition("-")
+        if begin in "*?":
+            first, last = least, most
+        elif step and not end:
+            first, last = int(begin), most
+        else:
+            first, last = int(begin), int(end or begin)
         if not least <= first <= last <= most:
             raise ValueError(f"{part!r} is out of range: {least} to {most}")
-        found.update(range(first, last + 1, int(read[2] or 1)))
-    return frozenset(found)
+        values.update(range(first, last + 1, int(step or 1)))
+    return frozenset(values)

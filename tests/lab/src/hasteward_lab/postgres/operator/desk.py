@@ -18,11 +18,12 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-CONFLICT, NOT_FOUND = 409, 404
+CONFLICT = 409
+NOT_FOUND = 404
 
 
 class Desk:
-    """Reads and writes for one Cluster."""
+    """The operator's API client for one Cluster."""
 
     def __init__(self, store: Store, namespace: str, name: str) -> None:
         self.store = store
@@ -30,7 +31,7 @@ class Desk:
         self.name = name
 
     def look(self) -> View | None:
-        """Read the Cluster and its objects."""
+        """Return a snapshot of the Cluster and its objects, or None if the Cluster does not exist."""
         return View.take(self.store, self.namespace, self.name)
 
     def write_status(self, view: View, change: Callable[[Object], None]) -> View:
@@ -43,7 +44,7 @@ class Desk:
         return View(written, view.pods, view.claims, view.jobs)
 
     def phase(self, view: View, phase: str, reason: str = "") -> View:
-        """Register a phase."""
+        """Set the Cluster's phase, and return the updated view."""
         return self.write_status(view, lambda status: set_phase(status, phase, reason))
 
     def change(self, resource: Resource, item: Object, change: Callable[[Object], None]) -> None:
@@ -75,7 +76,7 @@ class Desk:
                 raise
 
     def event(self, cluster: Object, reason: str, message: str, kind: str = "Normal") -> None:
-        """Record an Event on the Cluster; a repeat increments its count."""
+        """Record an Event on `cluster`, which may be any object. A repeated Event increments its count."""
         for item in self.store.listing(EVENTS, self.namespace):
             same = (item.get("reason"), item.get("message")) == (reason, message)
             if same and item["involvedObject"].get("uid") == cluster["metadata"]["uid"]:

@@ -19,7 +19,10 @@ _SOON = 1.0
 
 
 def record(desk: Desk, view: View, reports: list[Report]) -> View:
-    """Copy what the unfenced instances report into the status. A parked entry outlasts a sound report."""
+    """Record in the status the divergences that unfenced instances report, and return the updated view.
+
+    The entry of a parked replica (see `contain`) stays even if the replica no longer reports a divergence.
+    """
     entries = dict(view.status.get(FIELD, {}))
     for report in reports:
         if report.said is None or is_fenced(view.cluster, report.name):
@@ -34,12 +37,16 @@ def record(desk: Desk, view: View, reports: list[Report]) -> View:
 
 
 def contain(desk: Desk, view: View) -> float | None:
-    """Make one change to the fence or the entry of a diverged instance; None if none is needed."""
+    """Take one step to isolate a diverged replica. Return the requeue delay, or None if none is needed.
+
+    The replica is first marked as parked, with the UID of its data PVC, and then fenced. Once the PVC has
+    been replaced, the replica is unfenced, and then its entry is removed. A primary is never parked.
+    """
     entries = dict(view.status.get(FIELD, {}))
-    claims = {name_of(claim): claim["metadata"]["uid"] for claim in view.claims}
+    pvc_uids = {name_of(claim): claim["metadata"]["uid"] for claim in view.claims}
     fenced = fenced_names(view.cluster)
     for name, entry in entries.items():
-        replaced = claims[name] != entry.get("pvcUID") if name in claims else view.pod(name) is None
+        replaced = pvc_uids[name] != entry.get("pvcUID") if name in pvc_uids else view.pod(name) is None
         if entry.get("parked") and replaced:
             if name in fenced:
                 _set_fences(desk, view, fenced - {name})
@@ -47,13 +54,11 @@ def contain(desk: Desk, view: View) -> float | None:
                 del entries[name]
                 _write(desk, view, entries)
             return _SOON
-        if name not in claims or name in {
-            view.status.get("currentPrimary"),
-            view.status.get("targetPrimary"),
-        }:
+        primaries = {view.status.get("currentPrimary"), view.status.get("targetPrimary")}
+        if name not in pvc_uids or name in primaries:
             continue
         if not entry.get("parked"):
-            _write(desk, view, entries | {name: {**entry, "parked": True, "pvcUID": claims[name]}})
+            _write(desk, view, entries | {name: {**entry, "parked": True, "pvcUID": pvc_uids[name]}})
             return _SOON
         if not is_fenced(view.cluster, name):
             _set_fences(desk, view, fenced | {name})
@@ -63,6 +68,8 @@ def contain(desk: Desk, view: View) -> float | None:
 
 
 def _write(desk: Desk, view: View, entries: Object) -> View:
+    """Write the diverged instances and the ReplicasHealthy condition to the status."""
+
     def change(status: Object) -> None:
         if entries:
             status[FIELD] = entries

@@ -16,12 +16,12 @@ if TYPE_CHECKING:
     from hasteward_lab.postgres.operator.poll import Report
 
 PENDING = "pending"
-_SINCE = "currentPrimaryFailingSinceTimestamp"
+_FAILING_SINCE = "currentPrimaryFailingSinceTimestamp"
 _SOON = 1.0
 
 
 class Failover:
-    """One step of a failover per pass; None when there is nothing to do."""
+    """Replaces a failed primary, one step per reconcile pass."""
 
     def __init__(self, desk: Desk, level: Level, scale: float) -> None:
         self._desk = desk
@@ -29,27 +29,34 @@ class Failover:
         self._scale = scale
 
     def step(self, view: View, reports: list[Report]) -> float | None:
-        """Take a step if the first of the sorted reports is not the target primary."""
+        """Advance a failover if the primary is down and another instance is the most advanced.
+
+        `reports` has the most advanced instance first. Return the requeue delay, or None if no failover is
+        due.
+        """
         status = view.status
         old = str(status.get("currentPrimary", ""))
-        first = reports[0] if reports else None
-        if first is None or first.said is None or not old:
+        best = reports[0] if reports else None
+        if best is None or best.said is None or not old:
             return None
-        if first.name == status.get("targetPrimary"):
-            if _SINCE in status:
-                self._desk.write_status(view, lambda fields: fields.pop(_SINCE, None))
+        if best.name == status.get("targetPrimary"):
+            if _FAILING_SINCE in status:
+                self._desk.write_status(view, lambda fields: fields.pop(_FAILING_SINCE, None))
             return None
         pod = view.pod(old)
-        if self._primary_lives(view, pod, reports, old):
+        if self._should_keep_primary(view, pod, reports, old):
             return None
         if not self._quorum_holds(view, reports, old):
             return None
         waiting = self._failover_delay(view)
         if waiting is not None:
             return waiting
-        return self._fail_over(view, reports, old, first.name)
+        return self._fail_over(view, reports, old, best.name)
 
-    def _primary_lives(self, view: View, pod: Object | None, reports: list[Report], old: str) -> bool:
+    def _should_keep_primary(self, view: View, pod: Object | None, reports: list[Report], old: str) -> bool:
+        """Return whether the primary `old` is ready or is down on purpose, so that it must not be
+        replaced.
+        """
         if is_fenced(view.cluster, old):
             return True
         if any(row.name == old and row.unavailable for row in reports):
@@ -59,29 +66,31 @@ class Failover:
 
     def _quorum_holds(self, view: View, reports: list[Report], old: str) -> bool:
         """Whether a responding standby is sure to have every commit; True without failoverQuorum."""
-        asked = (view.spec.get("postgresql", {}).get("synchronous") or {}).get("failoverQuorum")
-        if not asked or view.status.get("targetPrimary") == PENDING:
+        is_enabled = (view.spec.get("postgresql", {}).get("synchronous") or {}).get("failoverQuorum")
+        if not is_enabled or view.status.get("targetPrimary") == PENDING:
             return True
-        told = (self._desk.store.find(QUORUMS, view.namespace, view.name) or {}).get("status") or {}
-        names = told.get("standbyNames") or []
-        if told.get("primary") != old or not names:
+        quorum = (self._desk.store.find(QUORUMS, view.namespace, view.name) or {}).get("status") or {}
+        names = quorum.get("standbyNames") or []
+        if quorum.get("primary") != old or not names:
             return False
         readable = sum(row.name in names and row.said is not None and not row.unavailable for row in reports)
-        return bool(readable + int(told["standbyNumber"]) > len(names))
+        return bool(readable + int(quorum["standbyNumber"]) > len(names))
 
     def _failover_delay(self, view: View) -> float | None:
+        """Return a requeue delay until the primary has been failing for `failoverDelay`, and then None."""
         delay = float(view.spec.get("failoverDelay", 0)) * self._scale
         if delay <= 0:
             return None
-        since = view.status.get(_SINCE)
+        since = view.status.get(_FAILING_SINCE)
         if since is None:
-            self._desk.write_status(view, lambda fields: fields.update({_SINCE: micro()}))
+            self._desk.write_status(view, lambda fields: fields.update({_FAILING_SINCE: micro()}))
             return _SOON
-        begun = dt.datetime.strptime(since, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=dt.UTC)
-        passed = (dt.datetime.now(dt.UTC) - begun).total_seconds()
-        return _SOON if passed < delay else None
+        failing_since = dt.datetime.strptime(since, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=dt.UTC)
+        elapsed = (dt.datetime.now(dt.UTC) - failing_since).total_seconds()
+        return _SOON if elapsed < delay else None
 
     def _fail_over(self, view: View, reports: list[Report], old: str, winner: str) -> float:
+        """Set the target primary to `pending`, then to `winner` once no instance receives WAL any more."""
         desk = self._desk
         desk.event(
             view.cluster, "FailingOver", f"Current primary isn't healthy, initiating a failover from {old}"
@@ -101,7 +110,7 @@ class Failover:
         def chosen(fields: Object) -> None:
             fields.update({"targetPrimary": winner, "targetPrimaryTimestamp": micro()})
             set_phase(fields, "Failing over", f"Failing over from {old} to {winner}")
-            fields.pop(_SINCE, None)
+            fields.pop(_FAILING_SINCE, None)
 
         desk.write_status(view, chosen)
         return _SOON
@@ -123,5 +132,5 @@ def set_role(desk: Desk, resource: Any, item: Object, role: str) -> None:
 
 
 def role_of(view: View, item: Object) -> str:
-    """The role of a pod or a claim by the status."""
+    """Return `primary` if a pod or PVC belongs to the current primary, otherwise `replica`."""
     return "primary" if instance_of(item) == view.status.get("currentPrimary") else "replica"

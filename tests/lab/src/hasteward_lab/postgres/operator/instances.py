@@ -1,4 +1,4 @@
-"""Makes and removes instances: claims, the Job or init container that fills them, the pod. One at a time."""
+"""Creates and removes instances one at a time: PVCs, the Job or init container that fills them, the pod."""
 
 from __future__ import annotations
 
@@ -26,11 +26,13 @@ if TYPE_CHECKING:
 
 MakerOf = Callable[[Object], objects.Maker]
 UNRECOVERABLE = "alpha.cnpg.io/unrecoverable"
-_SOON, _JOB, _CREATED = 1.0, 5.0, 30.0
+_SOON = 1.0
+_BOOTSTRAP_DELAY = 5.0
+_AFTER_CREATION_DELAY = 30.0
 
 
 class Instances:
-    """The steps of a pass that are about which instances there are."""
+    """The steps that create and remove instances. A step returns a requeue delay, or None to continue."""
 
     def __init__(
         self, desk: Desk, level: Level, maker: MakerOf, provision: Callable[[str, str], None]
@@ -41,7 +43,10 @@ class Instances:
         self._provision = provision
 
     def unrecoverable(self, view: View) -> float | None:
-        """Remove instances annotated as unrecoverable, except the primary."""
+        """Remove one instance that is annotated as unrecoverable, but never the current or target primary.
+
+        Before 1.31, all pods must be running. Return the requeue delay, or None if nothing was removed.
+        """
         if not self._level.unrecoverable:
             return None
         protected = {view.status.get("currentPrimary"), view.status.get("targetPrimary")}
@@ -51,7 +56,7 @@ class Instances:
             if not marked or name in protected:
                 continue
             any_state = self._level.unrecoverable_any_state
-            if not any_state and not all(_is_up(each) for each in view.pods):
+            if not any_state and not all(_is_up(other) for other in view.pods):
                 continue
             if any_state:
                 text = f"Deleting unrecoverable instance {name}"
@@ -61,7 +66,7 @@ class Instances:
         return None
 
     def remove(self, view: View, name: str, *, force: bool = False) -> None:
-        """Delete an instance's claims, its pod and its jobs."""
+        """Delete an instance's PVCs, pod and Jobs. `force` skips the pod's grace period."""
         for claim in view.claims:
             if instance_of(claim) == name and not terminating(claim):
                 self._desk.delete(CLAIMS, name_of(claim))
@@ -72,18 +77,18 @@ class Instances:
 
     def resize(self, view: View) -> None:
         """Ask for larger volumes where the spec has grown; they never shrink."""
-        sizes = {
-            name_of(claim): claim["spec"]["resources"]["requests"]["storage"]
-            for name in view.status.get("instanceNames", [])
-            for claim in objects.claims(self._maker(view.cluster), name)
-        }
+        desired_sizes = {}
+        for name in view.status.get("instanceNames", []):
+            for claim in objects.claims(self._maker(view.cluster), name):
+                desired_sizes[name_of(claim)] = claim["spec"]["resources"]["requests"]["storage"]
         for claim in view.claims:
-            wanted, held = sizes.get(name_of(claim)), claim["spec"]["resources"]["requests"]["storage"]
-            if wanted and not terminating(claim) and parse_size(wanted) > parse_size(held):
-                self._desk.change(CLAIMS, claim, _requesting(wanted))
+            desired = desired_sizes.get(name_of(claim))
+            current = claim["spec"]["resources"]["requests"]["storage"]
+            if desired and not terminating(claim) and parse_size(desired) > parse_size(current):
+                self._desk.change(CLAIMS, claim, _size_setter(desired))
 
     def reattach(self, view: View) -> float | None:
-        """Recreate the pod of a dangling claim, the primary's first."""
+        """Recreate the pod of one instance that has PVCs but no pod, starting with the primary."""
         dangling = {
             name
             for name in view.status.get("instanceNames", [])
@@ -91,7 +96,7 @@ class Instances:
         }
         if not dangling:
             return None
-        usable = [name for name in dangling if self._usable(view, name)]
+        usable = [name for name in dangling if self._check_initialized(view, name)]
         if not usable:
             return None
         current = view.status.get("currentPrimary")
@@ -99,8 +104,11 @@ class Instances:
         self.start(view, usable[0])
         return _SOON
 
-    def _usable(self, view: View, name: str) -> bool:
-        """Whether a claim is initialized. Before 1.31, one whose Job never finished needs manual action."""
+    def _check_initialized(self, view: View, name: str) -> bool:
+        """Return whether an instance's data PVC is initialized.
+
+        If it is not, versions from 1.31 on restart the bootstrap here. Older versions need manual action.
+        """
         claim = next(row for row in view.claims if name_of(row) == name)
         state = (claim["metadata"].get("annotations") or {}).get("cnpg.io/pvcStatus")
         if state != "initializing":
@@ -119,10 +127,10 @@ class Instances:
             self._desk.create(JOBS, objects.job(maker, name, role))
 
     def mark_bootstrapped(self, view: View) -> None:
-        """Mark the claims that an init container has filled, so that the next pod leaves their data alone."""
+        """Mark the PVCs that an init container has filled, so that the next pod leaves their data alone."""
         for pod in view.pods:
             if self._level.bootstrap_in_pod and not bootstrapping(pod):
-                self._ready_claims(view, name_of(pod))
+                self._mark_pvcs_ready(view, name_of(pod))
 
     def init_containers(self, view: View) -> float | None:
         """Wait for an init container that fills volumes, and report its failure in the phase."""
@@ -130,16 +138,16 @@ class Instances:
             if bootstrap_failed(pod):
                 reason = f"Bootstrap of instance {name_of(pod)} failed"
                 self._desk.phase(view, "Cluster is unrecoverable and needs manual intervention", reason)
-                return _JOB
-        return _JOB if any(bootstrapping(pod) for pod in view.active_pods) else None
+                return _BOOTSTRAP_DELAY
+        return _BOOTSTRAP_DELAY if any(bootstrapping(pod) for pod in view.active_pods) else None
 
     def start(self, view: View, name: str) -> None:
         """Create the pod of an instance whose volumes are filled."""
-        self._ready_claims(view, name)
+        self._mark_pvcs_ready(view, name)
         pod = objects.pod(self._maker(view.cluster), name)
         self._desk.create(PODS, automount.mounted(self._desk.store, pod))
 
-    def _ready_claims(self, view: View, name: str) -> None:
+    def _mark_pvcs_ready(self, view: View, name: str) -> None:
         def ready(claim: Object) -> None:
             claim["metadata"].setdefault("annotations", {})["cnpg.io/pvcStatus"] = "ready"
 
@@ -148,7 +156,7 @@ class Instances:
                 self._desk.change(CLAIMS, claim, ready)
 
     def jobs(self, view: View) -> float | None:
-        """Wait for jobs; start the pod of one that is done."""
+        """Start the pod of a completed bootstrap Job. Requeue while a Job is running or has failed."""
         for job in view.finished_jobs:
             name = instance_of(job)
             if view.pod(name) is None and any(name_of(row) == name for row in view.claims):
@@ -159,8 +167,8 @@ class Instances:
             self._desk.phase(
                 view, "Cluster is unrecoverable and needs manual intervention", f"Job {failed} failed"
             )
-            return _JOB
-        return _JOB if view.unfinished_jobs or view.failed_jobs else None
+            return _BOOTSTRAP_DELAY
+        return _BOOTSTRAP_DELAY if view.unfinished_jobs or view.failed_jobs else None
 
     def clean_jobs(self, view: View) -> None:
         """Delete the jobs that are done."""
@@ -168,31 +176,36 @@ class Instances:
             self._desk.delete(JOBS, name_of(job))
 
     def scale(self, view: View) -> float | None:
-        """Add a missing instance by a join job, or remove one too many."""
-        wanted, there = int(view.spec["instances"]), int(view.status.get("instances", 0))
-        if there > wanted:
+        """Add or remove one instance to approach `spec.instances`. Return None if the number is right."""
+        desired = int(view.spec["instances"])
+        current = int(view.status.get("instances", 0))
+        if current > desired:
             return self._scale_down(view)
-        if there == wanted:
+        if current == desired:
             return None
-        if there == 0:
+        if current == 0:
             text = "All PVCs are missing"
             self._desk.phase(view, "Cluster is unrecoverable and needs manual intervention", text)
-            return _JOB
+            return _BOOTSTRAP_DELAY
         serial = self._next_serial(view)
         name = f"{view.name}-{serial}"
         if any(name_of(claim).startswith(name) and instance_of(claim) == name for claim in view.claims):
             # The old instance is still terminating, so its name is not free yet.
             return _SOON
         self._join(view, name, serial)
-        return _CREATED
+        return _AFTER_CREATION_DELAY
 
     def _next_serial(self, view: View) -> int:
+        """Return a new instance's serial: the lowest free number, or in older versions a never-used
+        number.
+        """
         if not self._level.serial_reuse:
             return int(view.status.get("latestGeneratedNode", 0)) + 1
         taken = {objects.serial_of(name) for name in view.status.get("instanceNames", [])}
         return next(serial for serial in range(1, 1000) if serial not in taken)
 
     def _join(self, view: View, name: str, serial: int) -> None:
+        """Create a new replica's PVCs, and start cloning the primary into them."""
         worker = name if self._level.bootstrap_in_pod else f"{name}-join"
 
         def change(status: Object) -> None:
@@ -224,12 +237,13 @@ class Instances:
         return _SOON
 
     def make_claims(self, maker: objects.Maker, name: str) -> None:
-        """Create an instance's claims and the volumes behind them."""
+        """Create an instance's PVCs and the volumes behind them."""
         for claim in objects.claims(maker, name):
             self._provision(name_of(claim), claim["spec"]["resources"]["requests"]["storage"])
             self._desk.create(CLAIMS, claim)
 
     def _scale_down(self, view: View) -> float:
+        """Remove one replica, preferring a replica without a pod, then the highest serial."""
         names: list[str] = list(view.status.get("instanceNames", []))
         primary = view.status.get("currentPrimary")
         candidates = [name for name in names if name != primary]
@@ -239,7 +253,7 @@ class Instances:
         return _SOON
 
 
-def _requesting(size: str) -> Callable[[Object], None]:
+def _size_setter(size: str) -> Callable[[Object], None]:
     def change(claim: Object) -> None:
         claim["spec"]["resources"]["requests"]["storage"] = size
 
@@ -251,5 +265,5 @@ def _is_up(pod: Object) -> bool:
 
 
 def not_up(view: View) -> list[Any]:
-    """The pods that do not run."""
+    """Return the pods that are terminating or not in the phase Running."""
     return [pod for pod in view.pods if not _is_up(pod)]

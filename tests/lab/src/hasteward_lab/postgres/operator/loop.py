@@ -17,24 +17,24 @@ if TYPE_CHECKING:
 
 _WATCHED = (CLUSTERS, PODS, CLAIMS, JOBS, SECRETS)
 # Minimum delays between passes regardless of `time_scale`, to limit CPU use.
-_LEAST_WAIT, _LEAST_GAP = 0.3, 0.05
+_MIN_WAIT, _MIN_GAP = 0.3, 0.05
 
 
 class Loop:
     """The operator's process, which a test may take down."""
 
-    def __init__(self, store: Store, namespace: str, one: Pass, scale: float) -> None:
-        self._pass = one
+    def __init__(self, store: Store, namespace: str, reconcile_pass: Pass, scale: float) -> None:
+        self._pass = reconcile_pass
         self._namespace = namespace
         self._scale = scale
         self._wake = asyncio.Event()
         self._up = asyncio.Event()
         self._idle = asyncio.Event()
-        store.on_change(self._changed)
+        store.on_change(self._on_change)
 
     @property
     def is_up(self) -> bool:
-        """Say whether the operator runs."""
+        """Whether the operator is running."""
         return self._up.is_set()
 
     def up(self) -> None:
@@ -43,7 +43,7 @@ class Loop:
         self._wake.set()
 
     async def down(self) -> None:
-        """Take it down; returns when the pass it was in has ended."""
+        """Stop the operator, and wait until its current pass has ended."""
         self._up.clear()
         self._wake.set()
         await self._idle.wait()
@@ -56,13 +56,19 @@ class Loop:
                 await self._up.wait()
             self._idle.clear()
             self._wake.clear()
-            due = await self._once()
-            wait = None if due is None else max(due * self._scale, _LEAST_WAIT if due else _LEAST_GAP)
+            requeue_after = await self._run_pass()
+            wait = None
+            if requeue_after is not None:
+                minimum = _MIN_WAIT if requeue_after else _MIN_GAP
+                wait = max(requeue_after * self._scale, minimum)
             await woken(self._wake, wait)
             # Debounce a burst of events.
-            await asyncio.sleep(_LEAST_GAP)
+            await asyncio.sleep(_MIN_GAP)
 
-    async def _once(self) -> float | None:
+    async def _run_pass(self) -> float | None:
+        """Run one pass and return its requeue delay. A pass that fails with an API error is retried at
+        once.
+        """
         try:
             return await self._pass.run()
         except ApiError as error:
@@ -74,7 +80,7 @@ class Loop:
             traceback.print_exc()
             return 5.0
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
         item = event.after or event.before or {}
         if event.resource in _WATCHED and item.get("metadata", {}).get("namespace") == self._namespace:
             self._wake.set()

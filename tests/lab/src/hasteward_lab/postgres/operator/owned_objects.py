@@ -18,14 +18,16 @@ _WITH_EVENTS = {ACCOUNTS, ROLES, BUDGETS}
 
 
 class OwnedObjects:
-    """The first step of every pass."""
+    """Reconciles a Cluster's Services, RBAC objects, budgets and FailoverQuorum at the start of every
+    pass.
+    """
 
     def __init__(self, desk: Desk, maker: Callable[[Object], Maker]) -> None:
         self._desk = desk
         self._maker = maker
 
     def keep(self, view: View) -> None:
-        """Make what is missing, and bring budgets up to date."""
+        """Create missing objects, update the budgets, and delete an obsolete budget or FailoverQuorum."""
         maker = self._maker(view.cluster)
         wanted: list[tuple[Resource, Object]] = [(SERVICES, item) for item in owned_objects.services(maker)]
         wanted += [
@@ -36,22 +38,23 @@ class OwnedObjects:
         wanted += [(BUDGETS, item) for item in owned_objects.budgets(maker)]
         wanted += [(QUORUMS, item) for item in owned_objects.quorum(maker)]
         for resource, item in wanted:
-            self._keep(view, resource, item)
+            self._create_or_update(view, resource, item)
         names = {(resource, name_of(item)) for resource, item in wanted}
-        for row in ((BUDGETS, view.name), (BUDGETS, f"{view.name}-primary"), (QUORUMS, view.name)):
-            if row not in names and self._desk.store.find(row[0], view.namespace, row[1]):
-                self._desk.delete(*row)
-                self._tell(view, "Deleting", *row)
+        optional = ((BUDGETS, view.name), (BUDGETS, f"{view.name}-primary"), (QUORUMS, view.name))
+        for resource, name in optional:
+            if (resource, name) not in names and self._desk.store.find(resource, view.namespace, name):
+                self._desk.delete(resource, name)
+                self._record_event(view, "Deleting", resource, name)
 
-    def _keep(self, view: View, resource: Resource, item: Object) -> None:
-        there = self._desk.store.find(resource, view.namespace, name_of(item))
-        if there is None:
+    def _create_or_update(self, view: View, resource: Resource, item: Object) -> None:
+        existing = self._desk.store.find(resource, view.namespace, name_of(item))
+        if existing is None:
             self._desk.create(resource, item)
-            self._tell(view, "Creating", resource, name_of(item))
-        elif resource == BUDGETS and there["spec"] != item["spec"]:
-            self._desk.change(resource, there, lambda found: found.update(spec=item["spec"]))
-            self._tell(view, "Updating", resource, name_of(item))
+            self._record_event(view, "Creating", resource, name_of(item))
+        elif resource == BUDGETS and existing["spec"] != item["spec"]:
+            self._desk.change(resource, existing, lambda budget: budget.update(spec=item["spec"]))
+            self._record_event(view, "Updating", resource, name_of(item))
 
-    def _tell(self, view: View, word: str, resource: Resource, name: str) -> None:
+    def _record_event(self, view: View, action: str, resource: Resource, name: str) -> None:
         if resource in _WITH_EVENTS:
-            self._desk.event(view.cluster, f"{word}{resource.kind}", f"{word} {resource.kind} {name}")
+            self._desk.event(view.cluster, f"{action}{resource.kind}", f"{action} {resource.kind} {name}")

@@ -15,7 +15,8 @@ from hasteward_lab.postgres.operator.view import Object, name_of, ready
 if TYPE_CHECKING:
     from hasteward_lab.postgres.config import Certificates
 
-_PORT, _TIMEOUT = 8000, 3.0
+_PORT = 8000
+_TIMEOUT = 3.0
 
 
 @dataclass(frozen=True)
@@ -29,26 +30,26 @@ class Report:
 
     @property
     def primary(self) -> bool:
-        """Say whether it calls itself a primary."""
+        """Whether the instance reports that it is a primary."""
         return bool(self.said and self.said.get("isPrimary"))
 
     @property
     def unavailable(self) -> bool:
-        """Whether it is intentionally down, for example fenced."""
+        """Whether the instance is down on purpose, for example because it is fenced."""
         return bool(self.said and self.said.get("mightBeUnavailable"))
 
     @property
     def receiving(self) -> bool:
-        """Say whether it still receives WAL from somebody."""
+        """Whether the instance's WAL receiver is active."""
         return bool(self.said and self.said.get("isWalReceiverActive"))
 
     def lsn(self, field: str) -> int:
-        """An LSN of the report as a number; -1 if it is missing."""
+        """Return an LSN field of the report as a number, or -1 if it is missing."""
         return parse_lsn(str((self.said or {}).get(field, "")))
 
 
 def parse_lsn(text: str) -> int:
-    """Parse an LSN; -1 if it is invalid."""
+    """Convert an LSN such as `0/3000060` to a number, or to -1 if it is invalid."""
     high, _, low = text.partition("/")
     try:
         return (int(high, 16) << 32) + int(low, 16)
@@ -84,11 +85,13 @@ class Poller:
             self._tls.load_cert_chain(path)
 
     async def ask(self, pods: tuple[Object, ...]) -> list[Report]:
-        """Ask all of them at once."""
-        return order(list(await asyncio.gather(*(self._one(pod) for pod in pods))))
+        """Poll all pods concurrently, and return their reports with the most advanced instance first."""
+        return order(list(await asyncio.gather(*(self._poll_pod(pod) for pod in pods))))
 
-    async def _one(self, pod: Object) -> Report:
-        name, is_ready = name_of(pod), ready(pod)
+    async def _poll_pod(self, pod: Object) -> Report:
+        """Poll one pod's status. If the request fails, return a Report that holds the error."""
+        name = name_of(pod)
+        is_ready = ready(pod)
         address = pod.get("status", {}).get("podIP", "")
         try:
             async with asyncio.timeout(_TIMEOUT):
@@ -97,8 +100,8 @@ class Poller:
             return Report(name, is_ready, None, str(error) or type(error).__name__)
         if code != 200:
             return Report(name, is_ready, None, body.decode(errors="replace"))
-        said: dict[str, Any] = json.loads(body)
-        return Report(name, is_ready, said)
+        status: dict[str, Any] = json.loads(body)
+        return Report(name, is_ready, status)
 
     async def _get(self, address: str, path: str) -> tuple[int, bytes]:
         if not address:

@@ -14,9 +14,11 @@ if TYPE_CHECKING:
     from hasteward_lab.postgres.operator.desk import Desk
     from hasteward_lab.postgres.operator.poll import Report
 
-_UPGRADING, _SUPERVISED = "Upgrading cluster", "Waiting for user action"
+_UPGRADING = "Upgrading cluster"
+_SUPERVISED = "Waiting for user action"
 _REASON = "cluster has been explicitly restarted via annotation"
-_SOON, _BUSY = 1.0, 5.0
+_SOON = 1.0
+_BUSY = 5.0
 
 
 def restarting(view: View) -> bool:
@@ -25,27 +27,29 @@ def restarting(view: View) -> bool:
 
 
 def step(desk: Desk, view: View, reports: list[Report]) -> float | None:
-    """Restart one instance; None once all have restarted since the request."""
+    """Restart one instance that needs it, the primary last. Return None if no instance needs a restart."""
     primary = str(view.status.get("currentPrimary"))
-    due = [row.name for row in reversed(reports) if _is_due(view, row.name)]
+    due = [row.name for row in reversed(reports) if _needs_restart(view, row.name)]
     for name in due:
         if name != primary:
             desk.phase(view, _UPGRADING, f"Restarting instance {name}, because: {_REASON}")
             desk.event(view.cluster, "UpgradingInstance", f"Upgrading instance {name}")
             desk.delete(PODS, name)
             return _SOON
-    return _primary(desk, view, reports, primary) if due else None
+    return _restart_primary(desk, view, reports, primary) if due else None
 
 
-def _is_due(view: View, name: str) -> bool:
-    asked = view.annotation(RESTARTED)
+def _needs_restart(view: View, name: str) -> bool:
+    """Return whether a pod has an outdated sidecar or predates the latest restart request."""
+    requested_at = view.annotation(RESTARTED)
     pod = view.pod(name) or {"metadata": {}}
     if sidecar.is_outdated(view.cluster, pod):
         return True
-    return bool(asked) and (pod["metadata"].get("annotations") or {}).get(RESTARTED) != asked
+    return bool(requested_at) and (pod["metadata"].get("annotations") or {}).get(RESTARTED) != requested_at
 
 
-def _primary(desk: Desk, view: View, reports: list[Report], primary: str) -> float | None:
+def _restart_primary(desk: Desk, view: View, reports: list[Report], primary: str) -> float | None:
+    """Restart the primary as the spec says: wait for the user, delete the pod, or switch over first."""
     if view.spec.get("primaryUpdateStrategy") == "supervised":
         desk.phase(view, _SUPERVISED, "User must issue a supervised switchover")
         return _SOON
@@ -69,7 +73,10 @@ def _primary(desk: Desk, view: View, reports: list[Report], primary: str) -> flo
 
 
 def keeps_primary(desk: Desk, view: View) -> bool:
-    """Whether failover is suppressed for a primary restart, which lasts until all instances are ready."""
+    """Return whether failover is suppressed because the primary restarts without a switchover.
+
+    Once all instances are ready, this also ends that phase.
+    """
     if view.status.get("phase") != WITHOUT_SWITCHOVER:
         return False
     if view.status.get("readyInstances") == view.spec["instances"]:

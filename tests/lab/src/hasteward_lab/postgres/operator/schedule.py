@@ -26,9 +26,9 @@ class Scheduler:
         self._desk = desk
         self._loop = loop
         self._wake = asyncio.Event()
-        desk.store.on_change(self._changed)
+        desk.store.on_change(self._on_change)
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
         if event.resource == SCHEDULED_BACKUPS:
             self._wake.set()
 
@@ -36,17 +36,18 @@ class Scheduler:
         """Process schedules until the lab stops."""
         while True:
             self._wake.clear()
-            waits = [self._look(item) for item in self._mine()] if self._loop.is_up else []
+            waits = [self._reconcile(item) for item in self._cluster_schedules()] if self._loop.is_up else []
             due = min((wait for wait in waits if wait is not None), default=None)
             await woken(self._wake, due)
 
-    def _mine(self) -> list[Object]:
+    def _cluster_schedules(self) -> list[Object]:
         rows = self._desk.store.listing(SCHEDULED_BACKUPS, self._desk.namespace)
         return [row for row in rows if row["spec"].get("cluster", {}).get("name") == self._desk.name]
 
-    def _look(self, item: Object) -> float | None:
-        """Make the Backup that is due; the seconds till the next one, None when there is none."""
-        spec, status = item["spec"], item.get("status", {})
+    def _reconcile(self, item: Object) -> float | None:
+        """Create a schedule's Backup if it is due. Return the seconds until the next Backup, or None."""
+        spec = item["spec"]
+        status = item.get("status", {})
         if spec.get("suspend") or "deletionTimestamp" in item["metadata"]:
             return None
         try:
@@ -57,28 +58,37 @@ class Scheduler:
         now = dt.datetime.now(dt.UTC)
         last = status.get("lastCheckTime")
         if last is None and not spec.get("immediate"):
-            return self._tell(item, now, schedule.after(now))
+            return self._record_check(item, now, schedule.after(now))
         due = schedule.after(dt.datetime.fromisoformat(last)) if last else now
-        if due is None or due > now:
-            return None if due is None else (due - now).total_seconds()
-        self._make(item, now, immediate=last is None)
-        return self._tell(item, now, schedule.after(now), done=True)
+        if due is None:
+            return None
+        if due > now:
+            return (due - now).total_seconds()
+        self._create_backup(item, now, immediate=last is None)
+        return self._record_check(item, now, schedule.after(now), done=True)
 
-    def _tell(
+    def _record_check(
         self, item: Object, now: dt.datetime, following: dt.datetime | None, *, done: bool = False
     ) -> float | None:
-        told = {"lastCheckTime": _text(now)}
-        told |= {"lastScheduleTime": _text(now)} if done else {}
-        told |= {"nextScheduleTime": _text(following)} if following else {}
+        """Record this check in the status, and return the seconds until `following`, the next due time.
 
-        def change(found: Object) -> None:
-            found.setdefault("status", {}).update(told)
+        `done` means that a Backup has just been created.
+        """
+        fields = {"lastCheckTime": _timestamp(now)}
+        if done:
+            fields["lastScheduleTime"] = _timestamp(now)
+        if following:
+            fields["nextScheduleTime"] = _timestamp(following)
+
+        def change(stored: Object) -> None:
+            stored.setdefault("status", {}).update(fields)
 
         self._desk.store.modify(SCHEDULED_BACKUPS, self._desk.namespace, name_of(item), change)
         return None if following is None else max((following - now).total_seconds(), 0.05)
 
-    def _make(self, item: Object, now: dt.datetime, *, immediate: bool) -> None:
-        spec, name = item["spec"], f"{name_of(item)}-{now:%Y%m%d%H%M%S}"
+    def _create_backup(self, item: Object, now: dt.datetime, *, immediate: bool) -> None:
+        spec = item["spec"]
+        name = f"{name_of(item)}-{now:%Y%m%d%H%M%S}"
         labels = {
             "cnpg.io/cluster": self._desk.name,
             "cnpg.io/immediateBackup": str(immediate).lower(),
@@ -93,13 +103,20 @@ class Scheduler:
         self._desk.event(item, "BackupSchedule", f"Scheduled backup {name}")
 
     def _owner(self, item: Object) -> Object | None:
-        view, wish = self._desk.look(), item["spec"].get("backupOwnerReference", "none")
-        owner = item if wish == "self" else view.cluster if wish == "cluster" and view else None
-        if owner is None:
+        """Return the owner reference that `backupOwnerReference` asks for: the schedule, the Cluster or
+        None.
+        """
+        view = self._desk.look()
+        policy = item["spec"].get("backupOwnerReference", "none")
+        if policy == "self":
+            owner = item
+        elif policy == "cluster" and view:
+            owner = view.cluster
+        else:
             return None
         reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": name_of(owner)}
         return {**reference, "uid": owner["metadata"]["uid"], "controller": True}
 
 
-def _text(moment: dt.datetime) -> str:
+def _timestamp(moment: dt.datetime) -> str:
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ")

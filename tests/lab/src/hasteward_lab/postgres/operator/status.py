@@ -31,12 +31,12 @@ WITHOUT_SWITCHOVER = "Primary instance is being restarted without a switchover"
 
 
 def micro() -> str:
-    """The time with microseconds, as the status carries it."""
+    """Return the current time with microseconds, in the format of the status."""
     return dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def set_condition(status: Object, kind: str, value: str, reason: str, message: str) -> None:
-    """Set one condition; its time changes only with its value."""
+    """Set a condition. `lastTransitionTime` changes only if the value changes."""
     rows: list[Object] = status.setdefault("conditions", [])
     row = {"type": kind, "status": value, "reason": reason, "message": message}
     for index, old in enumerate(rows):
@@ -61,27 +61,29 @@ def set_phase(status: Object, phase: str, reason: str = "") -> None:
 
 
 def instance_of(item: Object) -> str:
-    """The instance an object belongs to."""
+    """Return the name of the instance to which a pod, PVC or Job belongs."""
     return label(item, "cnpg.io/instanceName") or name_of(item)
 
 
 def classify(view: View) -> tuple[list[str], dict[str, list[str]]]:
-    """Derive the instance names from the claims, and group the claims by state."""
-    groups: dict[str, list[str]] = {}
+    """Return the instances that have all their PVCs, and the PVC names by status field (`healthyPVC`,
+    ...).
+    """
+    pvcs_by_instance: dict[str, list[str]] = {}
     for claim in view.claims:
         lost = claim.get("status", {}).get("phase") == "Lost"
         detached = _annotation(claim, "cnpg.io/pvcStatus") == "detached"
         if not (terminating(claim) or lost or detached):
-            groups.setdefault(instance_of(claim), []).append(name_of(claim))
+            pvcs_by_instance.setdefault(instance_of(claim), []).append(name_of(claim))
     with_pod = {name_of(pod) for pod in view.pods if not bootstrapping(pod)}
     being_filled = {instance_of(job) for job in view.jobs}
     being_filled |= {name_of(pod) for pod in view.pods if bootstrapping(pod)}
     names: list[str] = []
-    found: dict[str, list[str]] = {}
-    for instance, claims in sorted(groups.items(), key=lambda row: objects.serial_of(row[0])):
+    pvcs_by_state: dict[str, list[str]] = {}
+    for instance, claims in sorted(pvcs_by_instance.items(), key=lambda row: objects.serial_of(row[0])):
         needed = set(objects.claim_names(view.cluster, instance))
         if not needed <= set(claims):
-            found.setdefault("unusablePVC", []).extend(claims)
+            pvcs_by_state.setdefault("unusablePVC", []).extend(claims)
             continue
         names.append(instance)
         key = "danglingPVC"
@@ -89,8 +91,8 @@ def classify(view: View) -> tuple[list[str], dict[str, list[str]]]:
             key = "healthyPVC"
         elif instance in being_filled:
             key = "initializingPVC"
-        found.setdefault(key, []).extend(claims)
-    return names, found
+        pvcs_by_state.setdefault(key, []).extend(claims)
+    return names, pvcs_by_state
 
 
 def _annotation(item: Object, key: str) -> str:
@@ -99,7 +101,7 @@ def _annotation(item: Object, key: str) -> str:
 
 def states(view: View) -> dict[str, list[str]]:
     """Group the pods by state, leaving out terminating ones."""
-    found: dict[str, list[str]] = {}
+    pods_by_state: dict[str, list[str]] = {}
     for pod in view.pods:
         if terminating(pod):
             continue
@@ -108,8 +110,8 @@ def states(view: View) -> dict[str, list[str]]:
             key = "healthy"
         elif active(pod) and running(pod):
             key = "replicating"
-        found.setdefault(key, []).append(name_of(pod))
-    return found
+        pods_by_state.setdefault(key, []).append(name_of(pod))
+    return pods_by_state
 
 
 def derive(view: View, status: Object, level: Level, image: str, major: int) -> None:
@@ -118,7 +120,7 @@ def derive(view: View, status: Object, level: Level, image: str, major: int) -> 
     for key in ("healthyPVC", "danglingPVC", "initializingPVC", "resizingPVC", "unusablePVC"):
         status.pop(key, None)
     status.update(claims)
-    picture = {"image": image, "majorVersion": major}
+    image_info = {"image": image, "majorVersion": major}
     topology: Object = {"successfullyExtracted": True, "nodesUsed": len({_node(pod) for pod in view.pods})}
     topology["instances"] = {name_of(pod): {} for pod in view.pods}
     status.update(
@@ -132,7 +134,7 @@ def derive(view: View, status: Object, level: Level, image: str, major: int) -> 
             "writeService": f"{view.name}-rw",
             "readService": f"{view.name}-r",
             "image": image,
-            "pgDataImageInfo": picture,
+            "pgDataImageInfo": image_info,
             "managedRolesStatus": {},
             "switchReplicaClusterStatus": {},
             "topology": topology,
@@ -148,13 +150,14 @@ def derive(view: View, status: Object, level: Level, image: str, major: int) -> 
     for key in ("secretsResourceVersion", "configMapResourceVersion"):
         status.setdefault(key, {})
     if level.initialized_condition:
-        begun = bool(status.get("currentPrimary"))
-        reason, text = (
-            ("BootstrapCompleted", "Cluster has been bootstrapped")
-            if begun
-            else ("BootstrapPending", "Cluster bootstrap is pending")
-        )
-        set_condition(status, "Initialized", "True" if begun else "False", reason, text)
+        _set_initialized_condition(status)
+
+
+def _set_initialized_condition(status: Object) -> None:
+    if status.get("currentPrimary"):
+        set_condition(status, "Initialized", "True", "BootstrapCompleted", "Cluster has been bootstrapped")
+    else:
+        set_condition(status, "Initialized", "False", "BootstrapPending", "Cluster bootstrap is pending")
 
 
 def _node(pod: Object) -> str:
@@ -162,47 +165,57 @@ def _node(pod: Object) -> str:
 
 
 def _certificates(view: View) -> Object:
+    """Return `status.certificates`: the names of the Secrets, the server's DNS names, and the expiry
+    times.
+    """
     names = {
         "clientCASecret": "ca",
         "serverCASecret": "ca",
         "serverTLSSecret": "server",
         "replicationTLSSecret": "replication",
     }
-    begun = dt.datetime.fromisoformat(view.cluster["metadata"]["creationTimestamp"])
-    until = (begun + LIFE).strftime("%Y-%m-%d %H:%M:%S +0000 UTC")
+    created = dt.datetime.fromisoformat(view.cluster["metadata"]["creationTimestamp"])
+    expiry = (created + LIFE).strftime("%Y-%m-%d %H:%M:%S +0000 UTC")
     return {
         **{key: f"{view.name}-{suffix}" for key, suffix in names.items()},
         "serverAltDNSNames": service_names(view.name, view.namespace),
-        "expirations": {f"{view.name}-{suffix}": until for suffix in ("ca", "replication", "server")},
+        "expirations": {f"{view.name}-{suffix}": expiry for suffix in ("ca", "replication", "server")},
     }
 
 
 def report(view: View, status: Object, reports: list[Object]) -> None:
-    """Write what the instances reported in this pass."""
-    rows: Object = {}
-    systems = set()
+    """Write the polled roles, timelines and system IDs into `status`.
+
+    Each report has the instance's `name`, and its response under `said` (None if the poll failed).
+    """
+    entries: Object = {}
+    system_ids = set()
     for row in sorted(reports, key=lambda row: str(row["name"])):
         pod = view.pod(row["name"]) or {}
         old = status.get("instancesReportedState", {}).get(row["name"], {})
-        said = row["said"] or {}
+        polled = row["said"] or {}
         entry: Object = {
-            "isPrimary": bool(said.get("isPrimary", old.get("isPrimary", False))),
+            "isPrimary": bool(polled.get("isPrimary", old.get("isPrimary", False))),
             "ip": pod.get("status", {}).get("podIP", ""),
         }
-        if said.get("timeLineID"):
-            entry["timeLineID"] = said["timeLineID"]
-        if said.get("systemID"):
-            systems.add(said["systemID"])
-        if row["name"] == status.get("currentPrimary") and said.get("isPrimary") and said.get("timeLineID"):
-            status["timelineID"] = said["timeLineID"]
-        rows[row["name"]] = entry
-    status["instancesReportedState"] = rows
-    if len(systems) == 1:
-        status["systemID"] = systems.pop()
+        if polled.get("timeLineID"):
+            entry["timeLineID"] = polled["timeLineID"]
+        if polled.get("systemID"):
+            system_ids.add(polled["systemID"])
+        if (
+            row["name"] == status.get("currentPrimary")
+            and polled.get("isPrimary")
+            and polled.get("timeLineID")
+        ):
+            status["timelineID"] = polled["timeLineID"]
+        entries[row["name"]] = entry
+    status["instancesReportedState"] = entries
+    if len(system_ids) == 1:
+        status["systemID"] = system_ids.pop()
         text = "A single, unique system ID was found across reporting instances."
         set_condition(status, "ConsistentSystemID", "True", "Unique", text)
-    elif systems:
-        text = f"Multiple system IDs were found: {sorted(systems)}"
+    elif system_ids:
+        text = f"Multiple system IDs were found: {sorted(system_ids)}"
         set_condition(status, "ConsistentSystemID", "False", "Mismatch", text)
     else:
         text = "No instances are present in the cluster to report a system ID."

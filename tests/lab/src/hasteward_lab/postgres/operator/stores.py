@@ -1,4 +1,4 @@
-"""Object stores, in a Cluster or in an ObjectStore of the Barman Cloud plugin: where, and their status."""
+"""The locations and status of object stores, configured in a Cluster or through the Barman Cloud plugin."""
 
 from __future__ import annotations
 
@@ -18,9 +18,12 @@ _IN_STATUS = ("destinationPath", "endpointURL", "endpointCA", "s3Credentials", "
 
 
 def parameters(cluster: Object) -> Object:
-    """The plugin's parameters; empty if the Cluster does not use it."""
-    rows = [row for row in cluster["spec"].get("plugins") or [] if row.get("enabled", True)]
-    return next((row.get("parameters", {}) for row in rows if row["name"] == PLUGIN), {})
+    """Return the parameters of the Barman Cloud plugin, or {} if the Cluster does not use it."""
+    for plugin in cluster["spec"].get("plugins") or []:
+        if plugin.get("enabled", True) and plugin["name"] == PLUGIN:
+            values: Object = plugin.get("parameters", {})
+            return values
+    return {}
 
 
 def install_plugin(store: Store, cluster: Object) -> None:
@@ -33,7 +36,10 @@ def install_plugin(store: Store, cluster: Object) -> None:
 
 
 def locations(store: Store, cluster: Object) -> Object:
-    """Where a Cluster archives and where it recovers from: each a `path`, an `error`, or empty."""
+    """Return where a Cluster archives to (`archive`) and recovers from (`source`).
+
+    Each location holds a `path` or an `error`. `archive` is empty if none is configured.
+    """
     spec = cluster["spec"]
     name = spec.get("bootstrap", {}).get("recovery", {}).get("source")
     external: Object = next((row for row in spec.get("externalClusters", []) if row["name"] == name), {})
@@ -45,13 +51,19 @@ def locations(store: Store, cluster: Object) -> Object:
 
 
 def _locate(store: Store, cluster: Object, section: Object, plugin: Object) -> Object:
-    namespace, configuration = cluster["metadata"]["namespace"], section.get("barmanObjectStore")
+    """Resolve an archive to its `path` in the object store, to an `error`, or to {} if none is configured.
+
+    `section` is `spec.backup` or an external cluster. `plugin` holds the plugin's parameters, which win.
+    """
+    namespace = cluster["metadata"]["namespace"]
+    configuration = section.get("barmanObjectStore")
     if name := plugin.get("barmanObjectName"):
-        found = store.find(OBJECT_STORES, namespace, name)
-        if found is None:
+        object_store = store.find(OBJECT_STORES, namespace, name)
+        if object_store is None:
             return {"error": f'objectstores.barmancloud.cnpg.io "{name}" not found'}
         # Unlike barmanObjectStore, the plugin never takes the external cluster's name for the server's.
-        configuration, server = found["spec"]["configuration"], plugin.get("serverName")
+        configuration = object_store["spec"]["configuration"]
+        server = plugin.get("serverName")
     elif configuration:
         server = configuration.get("serverName") or section.get("name")
     else:
@@ -64,12 +76,12 @@ def _locate(store: Store, cluster: Object, section: Object, plugin: Object) -> O
 
 
 def backup_status(cluster: Object, method: str, info: Object) -> Object:
-    """What a completed Backup says of its base backup."""
+    """Return the status fields of a completed Backup, from the catalog entry `info`."""
     status = {
         "backupId": info["backup_id"],
         "backupName": f"backup-{info['backup_id'].replace('T', '')}",
-        "startedAt": _seconds(info["begin_time_iso"]),
-        "stoppedAt": _seconds(info["end_time_iso"]),
+        "startedAt": _truncate_to_seconds(info["begin_time_iso"]),
+        "stoppedAt": _truncate_to_seconds(info["end_time_iso"]),
         "beginWal": info["begin_wal"],
         "endWal": info["end_wal"],
         "beginLSN": info["begin_xlog"],
@@ -85,8 +97,10 @@ def backup_status(cluster: Object, method: str, info: Object) -> Object:
 
 def publish_window(store: Store, cluster: Object, method: str, catalog: list[Object]) -> None:
     """Write when the first and last base backup ended. The plugin writes only to its ObjectStore."""
-    first, last = _seconds(catalog[0]["end_time_iso"]), _seconds(catalog[-1]["end_time_iso"])
-    namespace, plugin = cluster["metadata"]["namespace"], parameters(cluster)
+    first = _truncate_to_seconds(catalog[0]["end_time_iso"])
+    last = _truncate_to_seconds(catalog[-1]["end_time_iso"])
+    namespace = cluster["metadata"]["namespace"]
+    plugin = parameters(cluster)
 
     def in_store(item: Object) -> None:
         windows = item.setdefault("status", {}).setdefault("serverRecoveryWindow", {})
@@ -103,5 +117,5 @@ def publish_window(store: Store, cluster: Object, method: str, catalog: list[Obj
         store.modify(CLUSTERS, namespace, name_of(cluster), in_cluster)
 
 
-def _seconds(time: str) -> str:
+def _truncate_to_seconds(time: str) -> str:
     return f"{time[:19]}Z"

@@ -18,12 +18,12 @@ EXIT_NO_SPACE = 4
 
 
 def name_of(item: Object) -> str:
-    """An object's name."""
+    """Return an object's name."""
     return str(item["metadata"]["name"])
 
 
 def label(item: Object, key: str) -> str:
-    """A label of an object; empty if it is not set."""
+    """Return a label of an object, or "" if it is not set."""
     return str((item["metadata"].get("labels") or {}).get(key, ""))
 
 
@@ -38,7 +38,7 @@ def active(pod: Object) -> bool:
 
 
 def running(pod: Object) -> bool:
-    """Say whether a pod's containers have been started, ready or not."""
+    """Return whether a pod is Running and not terminating. It need not be ready."""
     return not terminating(pod) and pod.get("status", {}).get("phase") == "Running"
 
 
@@ -59,6 +59,7 @@ def bootstrap_failed(pod: Object) -> bool:
 
 
 def _bootstrap_exit_code(pod: Object, field: str) -> int | None:
+    """Return the bootstrap container's exit status in `state` or `lastState`; None if it has not exited."""
     for status in pod.get("status", {}).get("initContainerStatuses", []):
         if status["name"] == BOOTSTRAP_CONTAINER and "terminated" in status[field]:
             return int(status[field]["terminated"]["exitCode"])
@@ -76,7 +77,7 @@ def out_of_space(pod: Object) -> bool:
 
 @dataclass(frozen=True)
 class View:
-    """A snapshot of a Cluster and its pods, claims and Jobs."""
+    """A snapshot of a Cluster and its pods, PVCs and Jobs."""
 
     cluster: Object
     pods: tuple[Object, ...]
@@ -104,14 +105,14 @@ class View:
     @property
     def status(self) -> Object:
         """The Cluster's status."""
-        found: Object = self.cluster.get("status", {})
-        return found
+        status: Object = self.cluster.get("status", {})
+        return status
 
     @property
     def spec(self) -> Object:
         """The Cluster's spec."""
-        found: Object = self.cluster["spec"]
-        return found
+        spec: Object = self.cluster["spec"]
+        return spec
 
     @property
     def namespace(self) -> str:
@@ -124,11 +125,11 @@ class View:
         return name_of(self.cluster)
 
     def annotation(self, key: str) -> str:
-        """An annotation of the Cluster; empty if it is not set."""
+        """Return an annotation of the Cluster, or "" if it is not set."""
         return str((self.cluster["metadata"].get("annotations") or {}).get(key, ""))
 
     def pod(self, name: str) -> Object | None:
-        """An instance's pod."""
+        """Return an instance's pod, or None if it has no pod."""
         return next((pod for pod in self.pods if name_of(pod) == name), None)
 
     @property
@@ -139,19 +140,21 @@ class View:
     @property
     def unfinished_jobs(self) -> tuple[Object, ...]:
         """The Jobs that are still running."""
-        return tuple(job for job in self.jobs if not (_ended(job, "Complete") or _ended(job, "Failed")))
+        return tuple(
+            job for job in self.jobs if not (_has_condition(job, "Complete") or _has_condition(job, "Failed"))
+        )
 
     @property
     def failed_jobs(self) -> tuple[Object, ...]:
         """The failed Jobs."""
-        return tuple(job for job in self.jobs if _ended(job, "Failed"))
+        return tuple(job for job in self.jobs if _has_condition(job, "Failed"))
 
     @property
     def finished_jobs(self) -> tuple[Object, ...]:
-        """The jobs that are done."""
-        return tuple(job for job in self.jobs if _ended(job, "Complete"))
+        """The Jobs that have completed successfully."""
+        return tuple(job for job in self.jobs if _has_condition(job, "Complete"))
 
 
-def _ended(job: Object, kind: str) -> bool:
+def _has_condition(job: Object, kind: str) -> bool:
     rows = job.get("status", {}).get("conditions") or []
     return any(row["type"] == kind and row["status"] == "True" for row in rows)
