@@ -23,7 +23,7 @@ from measure import keep, machine
 
 CLUSTERS, ROUNDS, READINGS = 1000, 30, 3
 _IMPORT = """
-import time, hasteward.cli.parser, hasteward.plugins
+import time, hasteward.cli.parsing.parser, hasteward.plugins
 begun = time.process_time()
 import hasteward_console
 hasteward_console.commands()

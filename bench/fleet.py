@@ -22,7 +22,7 @@ from many import Sealed
 from measure import hasteward, keep, machine, run
 
 from hasteward import __version__
-from hasteward.domain.snapshot import PROOF, SnapshotTags, manifest_path
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, manifest_path
 
 REPOSITORIES, CLUSTERS, BACKUPS = 20, 100, 5_000
 

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.poly1305 import Poly1305
 from measure import hasteward, machine
 
-from hasteward.domain.snapshot import PROOF, SnapshotTags, manifest_path
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, manifest_path
 
 CLUSTERS = 20
 _IDS = ("id", "short_id")

@@ -25,7 +25,7 @@ from measure import RATIO, hasteward, machine, page_of, pipe
 from verify import FILL, ROW_BYTES, WHERE, server
 
 from hasteward import __version__
-from hasteward.domain.snapshot import PROOF, SnapshotTags, manifest_path
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, manifest_path
 from hasteward_lab.programs import postgres_bin
 
 CLUSTERS, SNAPSHOTS, DELAY = 100, 14_600, 0.03

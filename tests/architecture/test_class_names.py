@@ -7,11 +7,11 @@ from collections import defaultdict
 
 #: Both classes were released under the name, so neither can give it up.
 PUBLIC = {
-    "Answer": ["cli/command.py", "kit/answers.py"],  # the first as hasteward.cli.verb.Answer
+    "Answer": ["cli/command.py", "kit/processes/answers.py"],  # the first as hasteward.cli.verb.Answer
     "BrokenData": ["builtin/engines/request.py", "builtin/status/promises.py"],  # in the JSON Schemas
     "Entry": ["cli/legacy.py", "domain/repair.py"],  # the first as hasteward.cli.verb.Entry
     "RepairRequest": ["builtin/repair/request.py", "domain/repair.py"],
-    "Result": ["app/document.py", "testing/streams.py"],
+    "Result": ["app/output/document.py", "testing/streams.py"],
     "World": ["app/world.py", "testing/world.py"],
 }
 

@@ -95,7 +95,7 @@ def test_a_release_names_its_image_and_is_verified_by_the_commands_of_the_manual
     assert named in (files / "install.yaml").read_text()
     assert named in run(files, "helm", "template", f"hasteward-{__version__}.tgz").stdout
     with zipfile.ZipFile(files / f"hasteward-{__version__}-py3-none-any.whl") as wheel:
-        assert f'IMAGE = "{image}"' in wheel.read("hasteward/cli/container.py").decode()
+        assert f'IMAGE = "{image}"' in wheel.read("hasteward/cli/docker_hint.py").decode()
     with tarfile.open(files / f"hasteward-{__version__}-image.tar") as archive:
         layer = archive.extractfile(max(archive, key=lambda one: one.size))
         with tarfile.open(fileobj=layer) as content:

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 from typing import Any
 
 from hasteward.cli.catalog import installed
-from hasteward_console import pages
 from hasteward_console.app import application
-from hasteward_console.orders import ACTS, READS, Declarations
+from hasteward_console.model.orders import ACTS, READS, Declarations
+from hasteward_console.web import pages
 
 
 def routes() -> dict[str, Any]:

@@ -9,10 +9,10 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.gaps import StoredGap, gaps_tag
-from hasteward.domain.history import needed_for_gaps
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, entries, manifest_path
+from hasteward.domain.backups.history import needed_for_gaps
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.gaps import StoredGap, gaps_tag
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, entries, manifest_path
 
 #: a cluster, its upgrade, their clones, a namesake, and backups that could not read all identifiers
 IDENTITIES = (

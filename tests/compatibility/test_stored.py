@@ -20,7 +20,7 @@ from fast_operator import FastOperator
 from toy_cli import Cli
 
 from hasteward.builtin.operator.policies.kinds import BACKUPS, RESTORES
-from hasteward.builtin.operator.task_records import HistoryLimits, TaskRecords
+from hasteward.builtin.operator.runners.task_records import HistoryLimits, TaskRecords
 from hasteward.cli.main import main
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.scheduling.tasks import TaskKind

@@ -21,15 +21,15 @@ from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.follower import Follower, for_an_older_job
-from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.request import PruneRequest
+from hasteward.builtin.prune.retention_sources import ByHand
 from hasteward.builtin.restore.request import RestoreRequest
 from hasteward.deprecated import released_name
+from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, HastewardError
 from hasteward.domain.events import Event
-from hasteward.domain.retention_policy import ConfiguredRetention, Policy
-from hasteward.domain.selection import Selection
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 

@@ -14,7 +14,7 @@ import pytest
 from command_lines import SETTINGS
 
 from hasteward import plugins
-from hasteward.cli import parser
+from hasteward.cli.parsing import parser
 from hasteward.ports.context import Tuning
 
 pytestmark = pytest.mark.no_cover

@@ -18,11 +18,11 @@ from hasteward import ClusterRef, FoundCluster, HostRef
 from hasteward.app import front
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.messages import HEADER, Done, Frame, Order
-from hasteward.builtin.operator.inside import InsideRunner
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
-from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.task_records import HistoryLimits
-from hasteward.cli.summary import VARIABLE
+from hasteward.builtin.operator.runners.task_records import HistoryLimits
+from hasteward.builtin.operator.runners.threads import InsideRunner
+from hasteward.builtin.operator.task_commands import TaskCommands
+from hasteward.cli.termination_message import VARIABLE
 from hasteward.ports.kubernetes import SECRETS
 from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward.testing import FakeKubernetes
@@ -90,7 +90,7 @@ def operator(office: Office) -> str:
     world = front.World(kubernetes=lambda _: api)
     task = Task(TaskKind.BACKUP, datetime.now(UTC), SHOP, "near")
     runner = InsideRunner(
-        api, Requests(world.plugins()), world, namespace="steward", limits=HistoryLimits(), notify=list
+        api, TaskCommands(world.plugins()), world, namespace="steward", limits=HistoryLimits(), notify=list
     )
     runner.start(task, FoundCluster(SHOP), None)
     runner.close()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from command_lines import BY_NAME, CATALOG
 
-from hasteward.builtin.hosts.jobs.tables import Jobs
+from hasteward.builtin.hosts.jobs.config.tables import Jobs
 from hasteward.cli.session import Session
 from hasteward.config.file import read
 from hasteward.config.resolve import resolve

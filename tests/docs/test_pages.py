@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from hasteward import plugins
-from hasteward.cli import parser
 from hasteward.cli.catalog import installed
+from hasteward.cli.parsing import parser
 from hasteward_lab import cli as lab
 
 pytestmark = pytest.mark.no_cover

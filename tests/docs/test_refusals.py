@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.run import failed
+from hasteward.cli.run import report_early_error
 from hasteward.domain.errors import Refused
-from hasteward.pipelines.repair.decision import Rule
+from hasteward.pipelines.repair.decision import GateRule
 
 pytestmark = pytest.mark.no_cover
 
@@ -88,7 +88,7 @@ def test_every_gate_and_every_distribution_is_in_the_table(rows: list[dict[str, 
     gates = {row["code"].removeprefix("gate.") for row in rows if row["code"].startswith("gate.")}
 
     # The extra one, naming an unknown member, is a usage error rather than a refusal.
-    assert set(Rule) <= gates
+    assert set(GateRule) <= gates
     engines = {path.parent.name for path in ROOT.glob("engines/*/pyproject.toml")}
     assert {row["where"] for row in rows} == {"core", *engines}
 
@@ -98,13 +98,13 @@ def test_every_refusal_reads_the_same_for_people_and_for_machines(
 ) -> None:
     for row in rows:
         refusal = Refused(row["message"], hint=row["hint"], code=row["code"])
-        assert failed(refusal, ["repair"]) == 21
+        assert report_early_error(refusal, ["repair"]) == 21
         told = capsys.readouterr()
         assert told.out == ""
         assert row["message"] in told.err, told.err
         assert [text for _, text in hint_lines(row["hint"]) if text not in told.err] == [], told.err
 
-        assert failed(refusal, ["repair", "--output", "json"]) == 21
+        assert report_early_error(refusal, ["repair", "--output", "json"]) == 21
         (error,) = json.loads(capsys.readouterr().out)["errors"]
         assert error == {
             "code": row["code"],

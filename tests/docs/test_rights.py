@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.app.rights import SCRATCH, missing_rights, rights
+from hasteward.app.permissions import SCRATCH, missing_permissions, required_permissions
 from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES, RESTORES
 from hasteward.domain.capability import Capability, Right
 from hasteward.ports.kubernetes import Resource
@@ -51,7 +51,7 @@ def role() -> dict[str, Any]:
     return found
 
 
-NEEDED = rights(
+NEEDED = required_permissions(
     plugin.info(),
     Capability.TRIAGE,
     Capability.DUMP,
@@ -75,14 +75,16 @@ def granted(role: dict[str, Any]) -> set[Right]:
 
 def test_the_role_of_the_page_is_what_is_needed(role: dict[str, Any]) -> None:
     assert granted(role) == {*NEEDED, TO_HELP}
-    assert missing_rights(Bound(role), role["metadata"]["namespace"], NEEDED) == []
+    assert missing_permissions(Bound(role), role["metadata"]["namespace"], NEEDED) == []
 
 
 def test_the_role_for_repairs_is_what_a_repair_and_all_else_needs() -> None:
     shipped = yaml.safe_load((ROOT / "deploy" / "rbac" / "repair.yaml").read_text(encoding="utf-8"))
-    needed = rights(plugin.info(), *set(Capability) - {Capability.RECOVER})
+    needed = required_permissions(plugin.info(), *set(Capability) - {Capability.RECOVER})
     listed = [
-        right for one in (galera, standalone, vault) for right in rights(one.info(), Capability.DISCOVER)
+        right
+        for one in (galera, standalone, vault)
+        for right in required_permissions(one.info(), Capability.DISCOVER)
     ]
 
     policies = {Right("list", one.group, one.plural) for one in (POLICIES, REPOSITORIES)}
@@ -100,7 +102,7 @@ def test_the_role_for_recoveries_is_what_they_need_beyond_a_repair() -> None:
         for name in ("recover.yaml", "repair.yaml")
     )
 
-    assert recover == set(rights(plugin.info(), Capability.RECOVER)) - repair
+    assert recover == set(required_permissions(plugin.info(), Capability.RECOVER)) - repair
     assert {Right(verb, CLUSTERS.group, CLUSTERS.plural) for verb in ("create", "delete")} <= recover
 
 
@@ -113,4 +115,4 @@ def test_the_role_for_drills_is_what_a_scratch_server_takes() -> None:
 def test_a_role_without_exec_is_not_enough(role: dict[str, Any]) -> None:
     role["rules"] = [rule for rule in role["rules"] if "pods/exec" not in rule["resources"]]
 
-    assert missing_rights(Bound(role), "db", NEEDED) == ["get pods/exec", "create pods/exec"]
+    assert missing_permissions(Bound(role), "db", NEEDED) == ["get pods/exec", "create pods/exec"]

@@ -16,9 +16,9 @@ import pytest
 from hasteward import EngineSpec, hookimpl
 from hasteward.domain.capability import Capability, EngineInfo, Supported, Unsupported
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.manifest import Section
 from hasteward.domain.reading import Known
 from hasteward.domain.report import Authority
+from hasteward.domain.snapshots.manifest import Section
 from hasteward.ports.context import DumpProof, RestoreOutcome
 from hasteward.ports.kubernetes import PODS, Output
 from hasteward.testing import EngineConformance

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.builtin.operator.job_body import JobSettings, job_body
+from hasteward.builtin.operator.runners.job_body import JobSettings, job_body
 from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.lab import Lab
 
@@ -91,7 +91,7 @@ def shipped() -> Iterator[tuple[str, dict[str, Any]]]:
         for body in yaml.safe_load_all(path.read_text()):
             yield from ((str(path.relative_to(DEPLOY)), pod) for pod in pods(body))
     body = job_body(JobSettings("a", "b"), TaskKind.BACKUP, ["hasteward"], {"/srv": "claim"}, {})
-    yield from (("operator/jobs.py", pod) for pod in pods(body))
+    yield from (("operator/runners/jobs.py", pod) for pod in pods(body))
 
 
 def test_every_pod_keeps_to_the_restricted_standard_with_a_read_only_root() -> None:

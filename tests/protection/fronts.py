@@ -26,9 +26,9 @@ from hasteward.cli.main import main
 from hasteward.config.resolve import resolve
 from hasteward.config.setting import KnownSettings
 from hasteward.ports.request import Confirmation
-from hasteward_console.orders import Declarations
-from hasteward_console.processes import Answer, Processes, Words
-from hasteward_console.published import Published
+from hasteward_console.model.orders import Declarations
+from hasteward_console.sites.operator import PublishedSite
+from hasteward_console.sites.processes import Answer, Processes, Words
 
 from .host import Host
 from tests.console.support.running_console import started, tokens
@@ -119,7 +119,7 @@ def under_operator(site: FastOperator, mailbox: Mailbox) -> Said:
     reasons = reasons_of(commands.answer("get", "status", "--all-namespaces"))
     catalog = Catalog(world.plugins)
     settings = resolve(catalog.settings_of("get status"), {}, {}, KnownSettings((), catalog.file_settings))
-    console = Published(Inputs(settings, run), commands, Declarations(World().plugins().commands))
+    console = PublishedSite(Inputs(settings, run), commands, Declarations(World().plugins().commands))
     asyncio.run(console.survey(whole=True))
     subjects = (console.overview, *console.overview.clusters)
     print(condition := site.condition("NeedsAttention"))

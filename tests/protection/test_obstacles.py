@@ -11,7 +11,7 @@ import pytest
 from fast_operator import FastOperator, Fate
 from receivers import Mailbox
 
-from hasteward.app.summary import parse
+from hasteward.app.output.summary import parse
 
 from . import fronts, obstacles
 from .host import Host

@@ -14,8 +14,8 @@ from hasteward.adapters.restic.program import find_program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshot import SnapshotType
-from hasteward.pipelines.backup import BackupOptions, backup
+from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run

@@ -14,8 +14,8 @@ from hasteward.adapters.restic.program import find_program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
-from hasteward.kit.helperpod import Helper, Mount, helper_pod
-from hasteward.pipelines.escrow import Escrow
+from hasteward.kit.kubernetes.helper_pods import Helper, Mount, helper_pod
+from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run
@@ -23,7 +23,7 @@ from hasteward.ports.kubernetes import PODS
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import cluster_body
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.facts.objects import helper_facts
 from hasteward_cnpg.resources import DATA_DIRECTORY, MOUNT
 
@@ -56,7 +56,7 @@ def main() -> None:
     engine = load_plugins(installed_entry_points()).engine("cnpg")
     captures = Escrow(engine, context, CLUSTER, store)
     with helper_pod(context, CLUSTER.namespace, helper) as pod:
-        place = Place(pod, DATA_DIRECTORY)
+        place = DataLocation(pod, DATA_DIRECTORY)
         print(save_pgdata(context, CLUSTER, captures, member=member, ordinal=ordinal, place=place))
 
 

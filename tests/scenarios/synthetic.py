@@ -18,8 +18,8 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
-from hasteward.kit.sections import SectionWriter
-from hasteward.pipelines.backup import BackupOptions, backup
+from hasteward.kit.processes.sections import SectionWriter
+from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext, Run
 from hasteward.ports.kubernetes import PodRef

@@ -12,8 +12,8 @@ import pytest
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
-from hasteward.kit.orphans import end_orphans
-from hasteward.kit.streaming import stream_mark
+from hasteward.kit.processes.orphans import end_orphans
+from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.wrapper import READ_MARK, download_argv

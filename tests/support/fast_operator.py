@@ -19,26 +19,26 @@ from typing import Any
 
 import pytest
 
-from hasteward.app.document import stamp
 from hasteward.app.execution import Execution
-from hasteward.app.summary import Summary, text_of
+from hasteward.app.output.document import stamp
+from hasteward.app.output.summary import Summary, text_of
 from hasteward.app.world import World
-from hasteward.builtin.operator.announcer import Announcer
-from hasteward.builtin.operator.cache import ObjectKey
-from hasteward.builtin.operator.changes import Changes
 from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
-from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.job_body import JobSettings
-from hasteward.builtin.operator.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.messenger import Messenger
-from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.health.triage_pool import TriagePool
+from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.objects.reconciler import ObjectReconciler
 from hasteward.builtin.operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX
-from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.triage_pool import TriagePool
-from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.publishing.announcer import Announcer
+from hasteward.builtin.operator.publishing.events import EventWriter
+from hasteward.builtin.operator.publishing.messenger import Messenger
+from hasteward.builtin.operator.runners.job_body import JobSettings
+from hasteward.builtin.operator.runners.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.schedules.repository_status import Repositories
+from hasteward.builtin.operator.task_commands import TaskCommands
+from hasteward.builtin.operator.watch.cache import ObjectKey
+from hasteward.builtin.operator.watch.changes import Changes
 from hasteward.builtin.status.request import StatusRequest
 from hasteward.builtin.status.results import StatusData
 from hasteward.domain.errors import ExitCode, HastewardError
@@ -202,8 +202,8 @@ class FastOperator:
     def restart(self) -> None:
         line: Any = _Line(self.api, self.errors)
         world, changes = self._world(line), Changes()
-        requests, metrics = Requests(load(self.entries)), Metrics(self.clock, leading=lambda: True)
-        events = Events(line, self.clock, "one")
+        requests, metrics = TaskCommands(load(self.entries)), Metrics(self.clock, leading=lambda: True)
+        events = EventWriter(line, self.clock, "one")
         announcer = Announcer(
             line, requests, events, metrics, RecordingReporter(), at_once=1, messenger=self._messenger
         )
@@ -213,7 +213,7 @@ class FastOperator:
             runner=runner,
             triages=TriageSchedule(line, TriagePool(world, self._triages, changes.wake.set), announcer),
             repositories=Repositories(line, line, metrics),
-            objects=Objects(line, runner, announcer),
+            objects=ObjectReconciler(line, runner, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=changes,

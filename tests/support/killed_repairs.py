@@ -8,7 +8,7 @@ import pytest
 from fast_operator import FastOperator
 
 from hasteward import ClusterRef, EngineContext, FoundCluster, Known, Reading, RepairRequest, hookimpl
-from hasteward.kit.lease import lease_name
+from hasteward.kit.kubernetes.lease import lease_name
 from hasteward.ports.kubernetes import LEASES
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.entry import FakeEntryPoint

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from hasteward.domain.gaps import StoredGap, gaps_tag
-from hasteward.domain.pins import Pin
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, SnapshotType, manifest_path
+from hasteward.domain.snapshots.gaps import StoredGap, gaps_tag
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, SnapshotType, manifest_path
+from hasteward.domain.snapshots.pins import Pin
 
 PATH = "db/box/dump"
 

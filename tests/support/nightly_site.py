@@ -9,13 +9,13 @@ from typing import Any
 from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
 from hasteward.builtin.prune.leftovers import leftovers, spent_pins
 from hasteward.builtin.prune.rules import decide
+from hasteward.domain.backups.history import open_gaps
+from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import DependencyError, SourceLost
-from hasteward.domain.history import open_gaps
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import SnapshotEntry, entries
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.gaps import accept
+from hasteward.domain.snapshots.listing import SnapshotEntry, entries
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.backup.gaps import record_acceptance
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import ToyWorld
 from hasteward.testing.toy.engine import ToyEngine
 
@@ -89,7 +89,7 @@ class Site:
 
     def accept(self) -> None:
         ids = [gap.id for gap in open_gaps(self.entries())]
-        accept(self.store, self.world.cluster, ids, self.world.clock.now(), 1)
+        record_acceptance(self.store, self.world.cluster, ids, self.world.clock.now(), 1)
 
     def remove(self, *ids: str) -> None:
         self.store.listed = [snapshot for snapshot in self.store.listed if snapshot.id not in ids]

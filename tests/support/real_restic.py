@@ -18,7 +18,7 @@ import pytest
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import ResticProgram, find_program
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_lab.repository import write_repository
 
 PASSWORD = "correct horse battery"

@@ -27,13 +27,13 @@ from hasteward.app.execution import Execution, Finished
 from hasteward.app.run import Request, run
 from hasteward.app.world import World
 from hasteward.builtin.init.request import InitRequest
-from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward.builtin.operator.policies.repository import repository_request
 from hasteward.builtin.operator.policies.rules import PREFIX
+from hasteward.builtin.operator.runners.job_body import JobSettings
 from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshot import Snapshot
+from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiConflict, Kubernetes, Resource
 from hasteward.ports.request import Access, Confirmation
 from hasteward_lab.lab import Lab

@@ -9,15 +9,15 @@ from pydantic import ValidationError
 from starlette.exceptions import HTTPException
 
 import hasteward as hw
-from hasteward_console import api, browsing, pages
-from hasteward_console.acts import acts
-from hasteward_console.guard import STATIC, Guard
-from hasteward_console.logins import Logins
-from hasteward_console.orders import Declarations
-from hasteward_console.plans import Plans
-from hasteward_console.problem import Denied, denial
-from hasteward_console.rendering import page
-from hasteward_console.site import Site
+from hasteward_console.access.guard import STATIC, Guard
+from hasteward_console.access.logins import Logins
+from hasteward_console.model.orders import Declarations
+from hasteward_console.model.problem import Denied, denial
+from hasteward_console.sites.base import Site
+from hasteward_console.sites.plans import Plans
+from hasteward_console.web import api, browse_page, pages
+from hasteward_console.web.action_pages import acts
+from hasteward_console.web.rendering import page
 
 _MEDIA_TYPES = {"css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"}
 
@@ -41,7 +41,7 @@ def application(site: Site, declarations: Declarations, logins: Logins, public_u
     app.include_router(pages.login(logins))
     app.include_router(pages.views(site, plans))
     app.include_router(acts(site, plans, declarations))
-    app.include_router(browsing.router(site, declarations))
+    app.include_router(browse_page.router(site, declarations))
     for name in STATIC:
         _add_static_file(app, name)
     for kind in (

@@ -18,14 +18,14 @@ from pathlib import Path
 import uvicorn
 
 import hasteward as hw
+from hasteward_console.access.guard import Guard
+from hasteward_console.access.logins import Logins, Proxy, Role, TokensFile, User, digest
 from hasteward_console.app import application
-from hasteward_console.guard import Guard
-from hasteward_console.local import Local
-from hasteward_console.logins import Logins, Proxy, Role, TokensFile, User, digest
-from hasteward_console.orders import ACTS, FLAGGED, OPTIONAL, READS, Declarations
-from hasteward_console.processes import Processes, flag
-from hasteward_console.published import Published
-from hasteward_console.site import Site
+from hasteward_console.model.orders import ACTS, FLAGGED, OPTIONAL, READS, Declarations
+from hasteward_console.sites.base import Site
+from hasteward_console.sites.local import LocalSite
+from hasteward_console.sites.operator import PublishedSite
+from hasteward_console.sites.processes import Processes, flag
 
 CONNECTIONS = 256
 
@@ -64,7 +64,7 @@ def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[S
     _drop_per_run_variables(declarations, run)
     config_file = settings.text("config")
     processes = Processes(flag("config", Path(config_file).expanduser().absolute()) if config_file else ())
-    site_class = Published if settings.flag("published") else Local
+    site_class = PublishedSite if settings.flag("published") else LocalSite
     site = site_class(inputs, processes, declarations)
     return site, application(site, declarations, logins, url), token
 

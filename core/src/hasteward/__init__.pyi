@@ -45,23 +45,23 @@ from .ports.kubernetes import ApiConflict as ApiConflict
 from .ports.host import Place as Place
 from .ports.kubernetes import PodRef as PodRef
 from .ports.host import HostRef as HostRef
-from .kit.streaming import capture as capture
-from .kit.streaming import Captured as Captured
-from .kit.streaming import capture_each as capture_each
-from .kit.streaming import Question as Question
-from .kit.answers import split_answers as split_answers
-from .kit.answers import Answer as Answer
+from .kit.processes.streaming import capture as capture
+from .kit.processes.streaming import Captured as Captured
+from .kit.processes.streaming import capture_each as capture_each
+from .kit.processes.streaming import Question as Question
+from .kit.processes.answers import split_answers as split_answers
+from .kit.processes.answers import Answer as Answer
 from .kit.reading import short as short
-from .kit.streaming import download as download
-from .kit.streaming import start_download as start_download
-from .kit.streaming import Download as Download
-from .kit.streaming import upload as upload
+from .kit.processes.streaming import download as download
+from .kit.processes.streaming import start_download as start_download
+from .kit.processes.streaming import Download as Download
+from .kit.processes.streaming import upload as upload
 from .streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
 from .streams.proof import StreamProof as StreamProof
 from .streams.proof import Algorithm as Algorithm
-from .kit.coprocess import coprocess as coprocess
-from .kit.coprocess import Coprocess as Coprocess
-from .kit.orphans import end_orphans as end_orphans
+from .kit.processes.coprocess import coprocess as coprocess
+from .kit.processes.coprocess import Coprocess as Coprocess
+from .kit.processes.orphans import end_orphans as end_orphans
 
 # Facts that may be unknown
 from .domain.reading import Reading as Reading
@@ -86,15 +86,15 @@ from .ports.context import Depth as Depth
 
 # Backup
 from .ports.context import DumpOptions as DumpOptions
-from .domain.selection import Selection as Selection
+from .domain.snapshots.selection import Selection as Selection
 from .ports.context import DumpSink as DumpSink
-from .kit.sections import SectionWriter as SectionWriter
-from .kit.sections import require_end as require_end
+from .kit.processes.sections import SectionWriter as SectionWriter
+from .kit.processes.sections import require_end as require_end
 from .streams.proof import TAIL_BYTES as TAIL_BYTES
 from .ports.context import DumpProof as DumpProof
-from .domain.manifest import Section as Section
-from .domain.manifest import Manifest as Manifest
-from .domain.identity import Identity as Identity
+from .domain.snapshots.manifest import Section as Section
+from .domain.snapshots.manifest import Manifest as Manifest
+from .domain.snapshots.identity import Identity as Identity
 from .ports.context import TreeSink as TreeSink
 from .ports.context import NativeOutcome as NativeOutcome
 
@@ -103,31 +103,31 @@ from .ports.context import RestoreOptions as RestoreOptions
 from .ports.context import RestoreSource as RestoreSource
 from .ports.context import SectionBytes as SectionBytes
 from .ports.tree import TreeSource as TreeSource
-from .domain.skipped import MAY_SKIP as MAY_SKIP
-from .domain.skipped import OBJECT_FAILED as OBJECT_FAILED
-from .domain.skipped import SkippedObject as SkippedObject
+from .domain.restore.skipped_objects import MAY_SKIP as MAY_SKIP
+from .domain.restore.skipped_objects import OBJECT_FAILED as OBJECT_FAILED
+from .domain.restore.skipped_objects import SkippedObject as SkippedObject
 from .ports.context import RestoreOutcome as RestoreOutcome
-from .kit.workers import Workers as Workers
-from .kit.workers import Piece as Piece
-from .kit.workers import Feed as Feed
+from .kit.processes.workers import Workers as Workers
+from .kit.processes.workers import Piece as Piece
+from .kit.processes.workers import Feed as Feed
 from .ports.context import ExportOptions as ExportOptions
-from .domain.contents import Contents as Contents
-from .domain.contents import Item as Item
+from .domain.backups.contents import Contents as Contents
+from .domain.backups.contents import Item as Item
 from .ports.tree import TreeNode as TreeNode
 
 # Undoing a restore
 from .ports.context import PutBack as PutBack
-from .domain.restores import Restores as Restores
-from .domain.restores import KeptBy as KeptBy
-from .domain.restores import last_restore as last_restore
-from .domain.share import ServerShare as ServerShare
-from .domain.share import RunSubject as RunSubject
-from .kit.lease import restores_on_lease as restores_on_lease
-from .kit.lease import record_on_lease as record_on_lease
-from .kit.lease import temporary_lease as temporary_lease
-from .domain.kept import KeptData as KeptData
-from .domain.kept import KeptKind as KeptKind
-from .domain.kept import require_listed as require_listed
+from .domain.restore.history import Restores as Restores
+from .domain.restore.history import KeptBy as KeptBy
+from .domain.restore.history import last_restore as last_restore
+from .domain.restore.server_share import ServerShare as ServerShare
+from .domain.restore.server_share import RunSubject as RunSubject
+from .kit.kubernetes.lease import restores_on_lease as restores_on_lease
+from .kit.kubernetes.lease import record_on_lease as record_on_lease
+from .kit.kubernetes.lease import temporary_lease as temporary_lease
+from .domain.restore.kept_data import KeptData as KeptData
+from .domain.restore.kept_data import KeptKind as KeptKind
+from .domain.restore.kept_data import require_listed as require_listed
 
 # Repair
 from .domain.repair import RepairRequest as RepairRequest
@@ -142,59 +142,59 @@ from .domain.repair import MANIFEST as MANIFEST
 from .ports.context import HealRequest as HealRequest
 from .ports.context import Direction as Direction
 from .ports.context import Captures as Captures
-from .kit.steps import walk as walk
-from .kit.steps import StepHandler as StepHandler
-from .kit.steps import Memo as Memo
+from .kit.repair.steps import walk as walk
+from .kit.repair.steps import StepHandler as StepHandler
+from .kit.repair.steps import Memo as Memo
 from .domain.repair import Record as Record
 from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
 # Helper pods
-from .kit.helperpod import helper_pod as helper_pod
-from .kit.helperpod import helper_pods as helper_pods
-from .kit.helperpod import Helper as Helper
-from .kit.helperpod import Mount as Mount
-from .kit.helperpod import SecretMount as SecretMount
-from .kit.helperpod import Scratch as Scratch
-from .kit.admission import Provisions as Provisions
-from .kit.quota import small_quotas as small_quotas
-from .kit.quota import SmallQuota as SmallQuota
-from .kit.helperpod import manifest as manifest
-from .kit.helperpod import start_helper as start_helper
-from .kit.helperpod import end_helper as end_helper
-from .kit.helperpod import is_helper as is_helper
-from .kit.capture_pod import capture_pod as capture_pod
+from .kit.kubernetes.helper_pods import helper_pod as helper_pod
+from .kit.kubernetes.helper_pods import helper_pods as helper_pods
+from .kit.kubernetes.helper_pods import Helper as Helper
+from .kit.kubernetes.helper_pods import Mount as Mount
+from .kit.kubernetes.helper_pods import SecretMount as SecretMount
+from .kit.kubernetes.helper_pods import Scratch as Scratch
+from .kit.kubernetes.admission import Provisions as Provisions
+from .kit.kubernetes.quota import small_quotas as small_quotas
+from .kit.kubernetes.quota import SmallQuota as SmallQuota
+from .kit.kubernetes.helper_pods import manifest as manifest
+from .kit.kubernetes.helper_pods import start_helper as start_helper
+from .kit.kubernetes.helper_pods import end_helper as end_helper
+from .kit.kubernetes.helper_pods import is_helper as is_helper
+from .kit.scratch.capture_pod import capture_pod as capture_pod
 
 # Verifying a backup
 from .ports.drill import DrillOptions as DrillOptions
 from .ports.drill import ScratchServer as ScratchServer
 from .ports.drill import Rewording as Rewording
 from .ports.drill import Inventory as Inventory
-from .domain.inventory import DumpObject as DumpObject
-from .kit.drill import ServerKind as ServerKind
-from .kit.drill import on_this_machine as on_this_machine
-from .kit.drill import in_a_pod as in_a_pod
-from .kit.drill import helper_like as helper_like
-from .kit.scratch import ScratchLocation as ScratchLocation
-from .kit.scratch import scratch_folder as scratch_folder
-from .kit.scratch import like_scratch as like_scratch
-from .kit.scratch import require_scratch_space as require_scratch_space
-from .kit.kept_scratch import keep_scratch as keep_scratch
-from .kit.kept_scratch import scratch_command as scratch_command
-from .kit.kept_scratch import kept_scratch as kept_scratch
-from .kit.kept_scratch import discard_scratch as discard_scratch
+from .domain.backups.inventory import DumpObject as DumpObject
+from .kit.scratch.drill import ServerKind as ServerKind
+from .kit.scratch.drill import on_this_machine as on_this_machine
+from .kit.scratch.drill import in_a_pod as in_a_pod
+from .kit.scratch.drill import helper_like as helper_like
+from .kit.scratch.folder import ScratchLocation as ScratchLocation
+from .kit.scratch.folder import scratch_folder as scratch_folder
+from .kit.scratch.folder import like_scratch as like_scratch
+from .kit.scratch.folder import require_scratch_space as require_scratch_space
+from .kit.scratch.kept_servers import keep_scratch as keep_scratch
+from .kit.scratch.kept_servers import scratch_command as scratch_command
+from .kit.scratch.kept_servers import kept_scratch as kept_scratch
+from .kit.scratch.kept_servers import discard_scratch as discard_scratch
 
 # Finding and checking clusters
-from .kit.clusters import list_clusters as list_clusters
+from .kit.kubernetes.discovery import list_clusters as list_clusters
 from .ports.discovery import FoundCluster as FoundCluster
 from .ports.discovery import ClusterObject as ClusterObject
 from .ports.discovery import LocalCluster as LocalCluster
 from .ports.discovery import NamedCluster as NamedCluster
-from .domain.container import Container as Container
-from .domain.container import ContainerUse as ContainerUse
+from .domain.hosts.container import Container as Container
+from .domain.hosts.container import ContainerUse as ContainerUse
 from .domain.check import Check as Check
-from .domain.check import Verdict as Verdict
-from .kit.programs import check_programs as check_programs
+from .domain.check import CheckStatus as CheckStatus
+from .kit.processes.programs import check_programs as check_programs
 
 # Commands
 from .hookspecs import CommandSpec as CommandSpec
@@ -208,11 +208,11 @@ from .cli.inputs import Inputs as Inputs
 from .ports.request import ClusterRequest as ClusterRequest
 from .ports.request import RepositoryRequest as RepositoryRequest
 from .ports.request import Access as Access
-from .cli.clusters import named_clusters as named_clusters
+from .cli.inference.clusters import named_clusters as named_clusters
 from .cli.command import Work as Work
 from .app.execution import Execution as Execution
-from .app.document import Result as Result
-from .app.results import PlanData as PlanData
+from .app.output.document import Result as Result
+from .app.output.results import PlanData as PlanData
 
 # Events and observers
 from .domain.events import PhaseStarted as PhaseStarted
@@ -223,16 +223,16 @@ from .domain.events import Gap as Gap
 from .domain.run import RunInfo as RunInfo
 from .domain.run import RunOutcome as RunOutcome
 from .domain.run import RunPart as RunPart
-from .app.news import Message as Message
+from .app.observing.notifications import Message as Message
 from .builtin.runs.records import Runs as Runs
 from .builtin.runs.records import RunRecord as RunRecord
 from .builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
 from .builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
 
 # Retention, repositories and status
-from .app.results import ClusterData as ClusterData
-from .domain.retention_policy import ConfiguredRetention as ConfiguredRetention
-from .domain.retention_policy import Policy as Policy
+from .app.output.results import ClusterData as ClusterData
+from .domain.backups.retention_policy import ConfiguredRetention as ConfiguredRetention
+from .domain.backups.retention_policy import Policy as Policy
 from .ports.protection import StoreProtection as StoreProtection
 from .builtin.repositories.request import NamedRepository as NamedRepository
 from .builtin.repositories.request import RepositoryData as RepositoryData
@@ -280,14 +280,14 @@ from .ports.comparison import TableNote as TableNote
 
 # Text and small files
 from .cli.paint import Paint as Paint
-from .cli.human import dry_run as dry_run
+from .cli.common_text import dry_run as dry_run
 from .cli.render.prometheus import gauge as gauge
-from .cli.suggested import pasteable as pasteable
+from .cli.suggestions import pasteable as pasteable
 from .domain.units import size as size
 from .domain.units import some_of as some_of
 from .kit.small_file import read_small as read_small
-from .domain.saved import text_of as text_of
-from .domain.saved import NotText as NotText
+from .domain.text import text_of as text_of
+from .domain.text import NotText as NotText
 
 # Moving modules of a plugin
 from .deprecated import register_moves as register_moves
@@ -304,3 +304,4 @@ __version__: str
 Order = HealRequest
 Quarters = ScratchLocation
 Thing = DumpObject
+Verdict = CheckStatus

@@ -15,11 +15,11 @@ from fastapi.routing import iter_route_contexts
 
 from hasteward.plugins import built_in
 from hasteward_console import commands
+from hasteward_console.access.guard import BODY_BYTES
+from hasteward_console.access.logins import Logins
 from hasteward_console.app import application
-from hasteward_console.guard import BODY_BYTES
-from hasteward_console.local import Local
-from hasteward_console.logins import Logins
-from hasteward_console.orders import Declarations
+from hasteward_console.model.orders import Declarations
+from hasteward_console.sites.local import LocalSite
 
 from tests.console.support.running_console import OPERATE, VIEW, Console, started, tokens, without_settings
 
@@ -32,7 +32,7 @@ PROXY = ("--proxy=127.0.0.2", "--proxy-user=view:*@example.org", "--proxy-user=o
 def routes() -> list[tuple[str, str]]:
     """Every method and path of the application, so that a new route is tried without being listed here."""
     declarations = Declarations((*built_in().commands, *commands()))
-    app = application(Local, declarations, Logins(dict), "").app
+    app = application(LocalSite, declarations, Logins(dict), "").app
     found = [
         (method, re.sub(r"{\w+}", "0123456789abcdef", route.path))
         for route in iter_route_contexts(app.routes)
@@ -214,7 +214,7 @@ def test_a_large_body_is_refused_without_waiting_for_it(console: Console) -> Non
 def test_a_request_cannot_carry_a_path_a_prefix_or_an_override(console: Console, field: str) -> None:
     fields = {"cluster": "shop", field: "x"}
 
-    answers = [console.call("POST", f"/api/v1/plans/{act}", json=fields) for act in Local.acts]
+    answers = [console.call("POST", f"/api/v1/plans/{act}", json=fields) for act in LocalSite.acts]
     answers.append(console.call("POST", "/plans", data={"command": "restore", **fields}))
     answers.append(console.call("GET", "/api/v1/backups", params=fields))
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hasteward import InvalidInput
-from hasteward_console.logins import Logins, Proxy, Role, User, digest, read_tokens
+from hasteward_console.access.logins import Logins, Proxy, Role, User, digest, read_tokens
 
 TOKEN = "a-token-of-24-characters"
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from hasteward_console.figures import chart, lanes
-from hasteward_console.overview import Backup, protection
+from hasteward_console.model.figures import chart, lanes
+from hasteward_console.model.overview import Backup, protection
 
 
 def member(name: str, commits: int | str | None = "none", **details: str) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_console.overview import protection
+from hasteward_console.model.overview import protection
 
 
 @pytest.mark.parametrize(("copied_on", "first"), [("01", "local"), ("02", "local"), ("03", "offsite")])

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from hasteward_console.problem import Denied
-from hasteward_console.processes import AT_ONCE, WAITING, Processes, flag
+from hasteward_console.model.problem import Denied
+from hasteward_console.sites.processes import AT_ONCE, WAITING, Processes, flag
 
 
 def test_no_value_becomes_a_flag() -> None:

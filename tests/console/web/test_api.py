@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 import pytest
 import schemathesis
 
-from hasteward_console.plans import RUNS, STREAMS
+from hasteward_console.sites.plans import MAX_RUNS, MAX_STREAMS
 
 from tests.console.support.running_console import (
     HOSTILE,
@@ -194,22 +194,25 @@ def test_runs_outlive_the_console_and_limits_refuse_at_once(machine: Machine) ->
             contextlib.ExitStack() as streams,
         ):
             console.clusters()
-            plans = [console.plan("backup", cluster="wiki") for _ in range(RUNS + 1)]
+            plans = [console.plan("backup", cluster="wiki") for _ in range(MAX_RUNS + 1)]
             hold.enter_context(machine.holding())
             answers = [console.confirm(plan) for plan in plans]
             events = f"{answers[0].headers['Location']}/events"
             opened = [
-                streams.enter_context(console.call("GET", events, stream=True)) for _ in range(STREAMS + 1)
+                streams.enter_context(console.call("GET", events, stream=True))
+                for _ in range(MAX_STREAMS + 1)
             ]
 
-            assert [one.status_code for one in answers] == [202] * RUNS + [429]
-            assert [one.status_code for one in opened] == [200] * STREAMS + [429]
-        assert [one["state"] for one in machine.hasteward("get", "runs")["runs"][:RUNS]] == ["running"] * RUNS
+            assert [one.status_code for one in answers] == [202] * MAX_RUNS + [429]
+            assert [one.status_code for one in opened] == [200] * MAX_STREAMS + [429]
+        assert [one["state"] for one in machine.hasteward("get", "runs")["runs"][:MAX_RUNS]] == [
+            "running"
+        ] * MAX_RUNS
 
     with started(machine.environment, *tokens(machine.folder)) as console:
-        for answer in answers[:RUNS]:
+        for answer in answers[:MAX_RUNS]:
             console.call("GET", f"{answer.headers['Location']}/events")
-        assert "done" in {one["state"] for one in console.get("/runs", last=RUNS)} <= {"done", "failed"}
+        assert "done" in {one["state"] for one in console.get("/runs", last=MAX_RUNS)} <= {"done", "failed"}
 
 
 def test_other_commands_load_nothing_of_the_console(machine: Machine) -> None:

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from hasteward_console.contents import PAGE, entry_name
-from hasteward_console.rendering import link
+from hasteward_console.sites.backup_contents import PAGE_SIZE, entry_name
+from hasteward_console.web.rendering import link
 
 from tests.console.support.running_console import VIEW, Console, Machine, started, tokens
 
@@ -37,7 +37,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Machine:
     for name in (PATTERN, "a, 100%41", "--force", f"{ODD}/inner"):
         (made.data(0) / name).write_text(CONTENT)
     (many := made.folder / "many").mkdir()
-    for number in range(PAGE + 1):
+    for number in range(PAGE_SIZE + 1):
         (many / f"{number:03}").touch()
     file, first = made.folder / "config.toml", json.dumps(str(made.data(0)))
     text = file.read_text().replace(f"{first}]", f'{first}, "{many}"]\nexclude_path = ["{many}/cache"]')
@@ -88,7 +88,7 @@ def test_the_next_page_has_the_rest(console: Console, machine: Machine) -> None:
     first = console.page(link("/browse", source="wiki", entry=machine.folder / "many"))
     second = console.page(address(first, "Next"))
 
-    assert re.findall(r"<bdi>(\d+)", first + second) == [f"{number:03}" for number in range(PAGE + 1)]
+    assert re.findall(r"<bdi>(\d+)", first + second) == [f"{number:03}" for number in range(PAGE_SIZE + 1)]
     assert ">Next<" not in second
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from hasteward import InvalidInput
 from hasteward.adapters.files import read_json
-from hasteward.adapters.kubernetes.kubeconfig import parsed
+from hasteward.adapters.kubernetes.kubeconfig import parse_kubeconfig
 
 DEEP_LIST = "[" * 30_000 + "]" * 30_000
 
@@ -35,7 +35,7 @@ def test_an_absurd_configuration_is_invalid_input(text: str, cause: str, cli: An
 @pytest.mark.parametrize("form", ["users: %s", '{"users": %s'])
 def test_a_deep_kubeconfig_is_invalid_input(form: str) -> None:
     with pytest.raises(InvalidInput, match="nested too deeply"):
-        parsed(Path("config"), form % DEEP_LIST)
+        parse_kubeconfig(Path("config"), form % DEEP_LIST)
 
 
 def test_deep_state_counts_as_damaged(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from hasteward.app.front import World
 from hasteward.app.world import Secret
 from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, REPOSITORY, secret_variables
-from hasteward.config.password import WAYS, chosen
+from hasteward.config.password import WAYS, password_source
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.plugins import built_in
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden
@@ -33,7 +33,7 @@ ELSEWHERE = [name for name in WAYS if name != "restic_password"]
 
 
 def taken(given: dict[str, str], environ: dict[str, str]) -> str:
-    return chosen(settings(WAYS, given, environ)).setting.name
+    return password_source(settings(WAYS, given, environ)).setting.name
 
 
 def with_secret(api: FakeKubernetes | None = None, **data: str) -> FakeKubernetes:
@@ -92,7 +92,7 @@ def test_two_keys_of_the_file_exclude_each_other(tmp_path: Path) -> None:
 
 
 def test_restics_own_variable_overrides_ours() -> None:
-    found = chosen(
+    found = password_source(
         settings(WAYS, {}, {"HASTEWARD_RESTIC_PASSWORD_COMMAND": "ours", "RESTIC_PASSWORD_COMMAND": "its"})
     )
 

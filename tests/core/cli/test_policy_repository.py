@@ -16,7 +16,7 @@ from hasteward.domain.reading import Known
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import PODS, SECRETS, ApiForbidden
-from hasteward_standalone.collect.clusters import DATABASES
+from hasteward_standalone.collect.discovery.kubernetes import DATABASES
 from hasteward_standalone.plugin import plugin as standalone
 
 ANNOUNCED = "repository: kubernetes:near, from the policy of db/box (it also has kubernetes:far)\n"

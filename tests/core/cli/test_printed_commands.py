@@ -16,9 +16,9 @@ import pytest
 from command_lines import BY_NAME, CATALOG
 
 from hasteward import Diagnosis, RepairRequest, Severity, plugins
-from hasteward.cli import parser
+from hasteward.cli.parsing import parser
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.suggested import completed
+from hasteward.cli.suggestions import complete_command
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import DependencyError
 from hasteward.testing import Killed
@@ -31,7 +31,7 @@ installed = functools.cache(lambda: plugins.load(plugins.installed_entry_points(
 
 
 def complete(command: str) -> str:
-    return completed(resolve([BY_NAME[name] for name in GIVEN], GIVEN, {}, BY_NAME, {}), command)
+    return complete_command(resolve([BY_NAME[name] for name in GIVEN], GIVEN, {}, BY_NAME, {}), command)
 
 
 def filled(part: ast.expr, before: str) -> str:

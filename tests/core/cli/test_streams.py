@@ -18,8 +18,8 @@ from command_lines import COMMANDS, OF_REAL_REPOSITORIES, typed
 
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, OutputMode
-from hasteward.cli.render.journal import EventPrinter
-from hasteward.cli.render.progress import LineMeter, so_far
+from hasteward.cli.render.event_printer import EventPrinter
+from hasteward.cli.render.progress import LineMeter, format_progress
 from hasteward.cli.render.schema import schema, with_schema
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Progress
@@ -159,14 +159,18 @@ def test_the_time_left_of_a_share_counts_from_its_start_whatever_was_printed_sin
 
 
 def test_an_estimate_that_was_exceeded_is_not_shown() -> None:
-    assert so_far(Progress("dump", 5, 4), 5.0) == so_far(Progress("dump", 5), 5.0) == "5 B, 1 B/s, 5.0 s"
+    assert (
+        format_progress(Progress("dump", 5, 4), 5.0)
+        == format_progress(Progress("dump", 5), 5.0)
+        == "5 B, 1 B/s, 5.0 s"
+    )
 
 
 def test_no_time_is_predicted_from_the_first_bytes_or_the_first_seconds() -> None:
-    assert so_far(Progress("dump", 180, 65 << 20), 10.0) == "180 B of about 65.0 MiB, 0 %, 18 B/s"
-    assert so_far(Progress("restore", 180, share=0.0001), 10.0) == "180 B, 0 % of the work"
-    assert so_far(Progress("dump", 100, 200), 1.0) == "100 B of about 200 B, 50 %, 100 B/s"
-    assert so_far(Progress("dump", 100, 200), 0.00001) == "100 B of about 200 B, 50 %, ?/s"
+    assert format_progress(Progress("dump", 180, 65 << 20), 10.0) == "180 B of about 65.0 MiB, 0 %, 18 B/s"
+    assert format_progress(Progress("restore", 180, share=0.0001), 10.0) == "180 B, 0 % of the work"
+    assert format_progress(Progress("dump", 100, 200), 1.0) == "100 B of about 200 B, 50 %, 100 B/s"
+    assert format_progress(Progress("dump", 100, 200), 0.00001) == "100 B of about 200 B, 50 %, ?/s"
 
 
 def test_verbose_shows_the_run_the_settings_and_the_time(cli: Any, there: tuple[str, ...]) -> None:
@@ -209,7 +213,7 @@ def in_a_terminal(script: str, tmp_path: Path, typed: bytes = b"") -> tuple[int,
 METER = """
 import time
 from hasteward.cli.render.console import Console, Mode
-from hasteward.cli.render.journal import Journal
+from hasteward.cli.render.event_printer import Journal
 from hasteward.domain.events import PhaseStarted, Progress, Warned
 from datetime import datetime, UTC
 now, monotonic = (lambda: datetime.now(UTC)), time.monotonic

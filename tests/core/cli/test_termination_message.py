@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.app.results import ClusterData, Envelope
-from hasteward.app.summary import LIMIT, Summary, parse, summary_of, text_of
+from hasteward.app.output.results import ClusterData, Envelope
+from hasteward.app.output.summary import LIMIT, Summary, parse, summary_of, text_of
 from hasteward.builtin.verify.request import VerifyData
 from hasteward.domain.errors import (
     DependencyError,

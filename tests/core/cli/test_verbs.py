@@ -14,7 +14,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.reading import Known
 from hasteward.domain.report import Diagnosis, Remediation, Severity
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiUnavailable
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
-from hasteward.kit.streaming import capture, download, upload
+from hasteward.kit.processes.streaming import capture, download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, Channel, ExitStatus, Output, PodRef
 from hasteward.streams.proof import Algorithm

@@ -14,7 +14,7 @@ from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import find_program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
-from hasteward.domain.snapshot import PROOF, SnapshotTags
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags
 from hasteward.ports.repository import Repository
 from hasteward.testing.repository import FakeRepository
 

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from hasteward import InvalidInput
-from hasteward.domain.moment import parse_moment, shown
+from hasteward.domain.moment import format_moment, parse_moment
 
 NOW = datetime(2026, 12, 29, 14, 0, 0, 500, tzinfo=UTC)
 
@@ -103,6 +103,6 @@ def test_a_time_that_is_not_one_past_moment_is_refused(
 def test_it_is_shown_in_local_time_and_utc(berlin: tzinfo | None) -> None:
     both = "2026-12-29 14:31:00+01:00 (2026-12-29 13:31:00 UTC)"
 
-    assert shown(parse_moment("13:31 UTC", NOW, berlin, "--at")) == both
-    assert shown(parse_moment("14:31 Europe/Berlin", NOW, UTC, "--at")) == both
-    assert shown(parse_moment("13:31", NOW, UTC, "--at")) == "2026-12-29 13:31:00 UTC"
+    assert format_moment(parse_moment("13:31 UTC", NOW, berlin, "--at")) == both
+    assert format_moment(parse_moment("14:31 Europe/Berlin", NOW, UTC, "--at")) == both
+    assert format_moment(parse_moment("13:31", NOW, UTC, "--at")) == "2026-12-29 13:31:00 UTC"

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.quota import Shortage, amount, shortages, side_and_resource, usage
+from hasteward.domain.quota import Shortage, parse_quantity, parse_shortages, pod_usage, side_and_resource
 
 REFUSAL = (
     "exceeded quota: q, requested: cpu=1,memory=1Ki, used: cpu=2,memory=2Ki, limited: cpu=2500m,memory=2Ki"
@@ -23,12 +23,12 @@ def limited(cpu: str, **more: str) -> dict[str, Any]:
     [("250m", "0.25"), ("1.5Gi", 3 * 2**29), ("1e3", 1000), ("2E", 2 * 10**18), ("5k", 5000), (2, 2)],
 )
 def test_quantities(text: object, value: Any) -> None:
-    assert amount(text) == Decimal(value)
+    assert parse_quantity(text) == Decimal(value)
 
 
 def test_what_is_no_quantity_is_an_error() -> None:
     with pytest.raises(ValueError, match=r"^'1GB' is not a quantity$"):
-        amount("1GB")
+        parse_quantity("1GB")
 
 
 @pytest.mark.parametrize(
@@ -47,14 +47,14 @@ def test_a_pod_uses_its_containers_and_sidecars_or_its_largest_init_container() 
     sidecar = limited("1", restartPolicy="Always")
     spec = {"containers": [limited("1"), {}], "initContainers": [sidecar, limited("1500m")]}
 
-    assert usage(spec, "requests.cpu") == 2
-    assert usage(spec | {"initContainers": [limited("3")]}, "cpu") == 3
+    assert pod_usage(spec, "requests.cpu") == 2
+    assert pod_usage(spec | {"initContainers": [limited("3")]}, "cpu") == 3
 
 
 def test_a_pod_uses_what_it_states_on_that_side_and_counts_once() -> None:
     spec = {"containers": [{"resources": {"limits": {"cpu": "4"}, "requests": {"cpu": "2"}}}]}
 
-    assert [usage(spec, key) for key in ("cpu", "limits.cpu", "memory", "pods", "count/pods")] == [
+    assert [pod_usage(spec, key) for key in ("cpu", "limits.cpu", "memory", "pods", "count/pods")] == [
         2,
         4,
         0,
@@ -64,15 +64,15 @@ def test_a_pod_uses_what_it_states_on_that_side_and_counts_once() -> None:
 
 
 def test_a_refusal_names_its_shortages_unless_it_was_cut_off() -> None:
-    assert shortages(REFUSAL) == (
+    assert parse_shortages(REFUSAL) == (
         Shortage("cpu", Decimal(1), Decimal(2), Decimal("2.5")),
         Shortage("memory", Decimal(1024), Decimal(2048), Decimal(2048)),
     )
-    assert shortages(REFUSAL.removesuffix(",memory=2Ki")) == ()
-    assert shortages(REFUSAL.removesuffix("2Ki") + "…") == ()
-    assert shortages("forbidden") == ()
+    assert parse_shortages(REFUSAL.removesuffix(",memory=2Ki")) == ()
+    assert parse_shortages(REFUSAL.removesuffix("2Ki") + "…") == ()
+    assert parse_shortages("forbidden") == ()
 
 
 @pytest.mark.parametrize(("freed", "ends"), [("499m", False), ("500m", True), ("2", True), ("2001m", False)])
 def test_a_shortage_ends_if_enough_is_freed_that_the_quota_has_counted(freed: str, ends: bool) -> None:
-    assert shortages(REFUSAL)[0].ends_without([{"containers": [limited(freed)]}]) is ends
+    assert parse_shortages(REFUSAL)[0].ends_without([{"containers": [limited(freed)]}]) is ends

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.restic import ResticOptions
+from hasteward.domain.restic_options import ResticOptions
 
 
 def test_an_option_needs_a_backend_and_its_value_is_not_repeated() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.saved import NotText, others_may_read, text_of, without_passwords
+from hasteward.domain.text import NotText, others_may_read, text_of, without_passwords
 
 TEXT = "key = \N{LATIN SMALL LETTER A WITH DIAERESIS}\r\n"
 

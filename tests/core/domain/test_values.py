@@ -14,11 +14,11 @@ from hasteward.domain.errors import (
     PermissionDenied,
     Refused,
 )
-from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.plan import outdated
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Health, TriageReport
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.manifest import Manifest, Section
 
 CLUSTER = ClusterRef("toy", "db", "box")
 

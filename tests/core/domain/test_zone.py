@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from hasteward.domain.zone import from_tag, named, to_tag
+from hasteward.domain.zone import from_tag, to_tag, zone_by_name
 
 WINTER, SUMMER = datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 7, 1, tzinfo=UTC)
 
@@ -43,4 +43,8 @@ def test_the_name_counts_where_it_is_known_and_else_the_offset(tag: str, hours: 
 
 
 def test_only_a_name_of_the_database_is_a_zone() -> None:
-    assert [named(name) for name in ("Asia/Tokyo", "Atlantis", "")] == [ZoneInfo("Asia/Tokyo"), None, None]
+    assert [zone_by_name(name) for name in ("Asia/Tokyo", "Atlantis", "")] == [
+        ZoneInfo("Asia/Tokyo"),
+        None,
+        None,
+    ]

@@ -8,7 +8,8 @@ from itertools import permutations
 
 import pytest
 
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.scheduling.attention import attention_reasons, breaks_promise
 from hasteward.scheduling.evidence import (
     Damaged,
     Fact,
@@ -22,7 +23,6 @@ from hasteward.scheduling.evidence import (
     Uncovered,
 )
 from hasteward.scheduling.promise import GRACE, PATIENCE, Promise, PromiseRecord, TaskKind
-from hasteward.scheduling.verdict import breaks_promise, verdict
 
 NOW = datetime(2026, 3, 2, 12, tzinfo=UTC)
 YESTERDAY = NOW - timedelta(days=1)
@@ -64,12 +64,12 @@ UNWELL: list[tuple[Fact, str, str]] = [
 
 
 def codes(*facts: Fact) -> list[str]:
-    return [reason.code for reason in verdict(facts, NOW)]
+    return [reason.code for reason in attention_reasons(facts, NOW)]
 
 
 @pytest.mark.parametrize(("fact", "code", "summary"), UNWELL)
 def test_an_obstacle_is_one_reason_whatever_else_is_well(fact: Fact, code: str, summary: str) -> None:
-    (reason,) = verdict([*WELL, fact, fact], NOW)
+    (reason,) = attention_reasons([*WELL, fact, fact], NOW)
 
     assert (reason.code, reason.summary, reason.next.split()[0]) == (code, summary, "hasteward")
 
@@ -96,7 +96,7 @@ def test_a_backup_that_ended_with_a_gap_is_judged_by_that_gap() -> None:
 def test_a_failure_needs_attention_at_once_and_breaks_the_promise_after_its_retry() -> None:
     failed = replace(PROMISED, record=PromiseRecord(NOW, error="dump.failed"))
 
-    (first,), (later,) = verdict([failed], NOW), verdict([failed], NOW + GRACE)
+    (first,), (later,) = attention_reasons([failed], NOW), attention_reasons([failed], NOW + GRACE)
 
     assert (first.summary, breaks_promise(first), breaks_promise(later)) == ("backup failed", False, True)
 
@@ -113,24 +113,26 @@ def test_what_is_missing_is_a_reason_before_it_is_late(was_made: bool, summary: 
         Promise(TaskKind.COPY, "near", "far"), PromiseRecord(NOW, missing=was_made), RUN, missing=True
     )
 
-    (reason,) = verdict([fact], NOW)
+    (reason,) = attention_reasons([fact], NOW)
 
     assert (reason.code, reason.repository, reason.summary) == ("copy.missing", "far", summary)
     assert reason.text == f"{text}; the operator makes one without waiting for the schedule"
     assert (reason.about, reason.since, reason.next, breaks_promise(reason)) == ("copy", NOW, RUN, False)
-    assert [late.code for late in verdict([fact], NOW + GRACE)] == ["task.unrecorded"]
+    assert [late.code for late in attention_reasons([fact], NOW + GRACE)] == ["task.unrecorded"]
 
 
 def test_a_broken_archive_that_a_job_has_found_is_one_reason() -> None:
     of_job = replace(FAILED, command="native-verify")
     remembered = replace(of_job, repository="")
 
-    assert [reason.repository for reason in verdict([remembered, of_job, PROMISED], NOW)] == ["near"]
-    assert len(verdict([remembered, replace(of_job, code="job.killed")], NOW)) == 2
-    assert len(verdict([FAILED, replace(FAILED, repository="")], NOW)) == 2
+    assert [reason.repository for reason in attention_reasons([remembered, of_job, PROMISED], NOW)] == [
+        "near"
+    ]
+    assert len(attention_reasons([remembered, replace(of_job, code="job.killed")], NOW)) == 2
+    assert len(attention_reasons([FAILED, replace(FAILED, repository="")], NOW)) == 2
 
 
 def test_vanished_backups_are_not_called_a_part_that_a_backup_lacks() -> None:
-    (reason,) = verdict([replace(OPEN, gaps=(replace(GAP, code="backup.vanished"),))], NOW)
+    (reason,) = attention_reasons([replace(OPEN, gaps=(replace(GAP, code="backup.vanished"),))], NOW)
 
     assert reason.summary == "backups have vanished"

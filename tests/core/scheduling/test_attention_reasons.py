@@ -9,7 +9,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.scheduling.attention import Reason, attention_reasons, breaks_promise, promise_of
 from hasteward.scheduling.evidence import (
     Damaged,
     Fact,
@@ -22,7 +23,6 @@ from hasteward.scheduling.evidence import (
     Triaged,
 )
 from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind
-from hasteward.scheduling.verdict import Reason, breaks_promise, promise_of, verdict
 
 NOW = datetime(2026, 3, 2, 12, tzinfo=UTC)
 YESTERDAY = NOW - timedelta(days=1)
@@ -44,7 +44,7 @@ def east_of_utc() -> Iterator[None]:
 
 
 def only_reason(fact: Fact) -> Reason:
-    (reason,) = verdict([fact], NOW)
+    (reason,) = attention_reasons([fact], NOW)
     return reason
 
 
@@ -95,7 +95,7 @@ def test_a_late_run_says_in_utc_when_it_was_due() -> None:
 def test_each_late_series_is_a_reason_of_its_own() -> None:
     facts = [replace(LATE, series=series, why="none for a week") for series in ("/etc", "/srv")]
 
-    assert [(reason.item, reason.text) for reason in verdict(facts, NOW)] == [
+    assert [(reason.item, reason.text) for reason in attention_reasons(facts, NOW)] == [
         ("/etc", "none for a week (/etc)"),
         ("/srv", "none for a week (/srv)"),
     ]
@@ -108,7 +108,7 @@ def test_a_run_that_never_happened_is_missing() -> None:
 
 
 def test_a_missing_backup_does_not_explain_a_late_copy_of_earlier_backups() -> None:
-    reasons = verdict([replace(LATE, command="copy"), MISSING], NOW)
+    reasons = attention_reasons([replace(LATE, command="copy"), MISSING], NOW)
 
     assert [reason.code for reason in reasons] == ["backup.missing", "copy.late"]
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from hasteward.app.summary import Summary, parse, text_of
-from hasteward.domain.gaps import BackupGap, digest
-from hasteward.domain.retention_policy import Policy
+from hasteward.app.output.summary import Summary, parse, text_of
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.gaps import BackupGap, digest
 from hasteward.scheduling.census import Census, Span, decode_census, encode_census, reconcile
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from hasteward.builtin.operator.cached_client import CachedClient
 from hasteward.builtin.operator.probes import probes
+from hasteward.builtin.operator.watch.cached_client import CachedClient
 from hasteward.domain.errors import DependencyError
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiUnavailable
 from hasteward.scheduling.http import Listener, metrics

@@ -8,10 +8,10 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from hasteward.builtin.operator.policies.promised import gaps, promises
 from hasteward.builtin.operator.policies.rules import ClusterPolicy, Maintenance, Method, PolicyGap
-from hasteward.domain.gaps import BackupGap
-from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, judge
+from hasteward.builtin.operator.policies.scheduled_tasks import policy_breaches, promises
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, find_breach
 from hasteward.scheduling.schedule import Schedule
 
 BACKUP, VERIFY, CHECK, PRUNE = (Schedule(f"0 {hour} * * *") for hour in range(4))
@@ -92,8 +92,8 @@ def test_a_promise_is_broken_from_its_deadline_on(
 ) -> None:
     promise = Promise(TaskKind.BACKUP, "a")
 
-    assert judge(promise, record, at(minutes - 0.01)) is None
-    assert judge(promise, record, at(minutes)) == Breach(
+    assert find_breach(promise, record, at(minutes - 0.01)) is None
+    assert find_breach(promise, record, at(minutes)) == Breach(
         "backup", "a", DUE, code, f"no backup to a {SINCE}: {why}"
     )
 
@@ -107,7 +107,7 @@ def test_a_promise_is_broken_from_its_deadline_on(
     ],
 )
 def test_a_breach_names_the_task_and_where_it_writes(promise: Promise, repository: str, text: str) -> None:
-    breach = judge(promise, PromiseRecord(DUE, error="e", obstacle="why"), at(12))
+    breach = find_breach(promise, PromiseRecord(DUE, error="e", obstacle="why"), at(12))
 
     assert breach == Breach(promise.kind, repository, DUE, "e", f"no {text} {SINCE}: why")
 
@@ -124,7 +124,7 @@ def test_a_success_clears_the_advice_of_a_failure_but_neither_gaps_nor_baseline(
 
 
 def test_a_task_that_is_not_due_is_never_overdue() -> None:
-    assert judge(Promise(TaskKind.CHECK, "a"), PromiseRecord(error="e"), at(10_000)) is None
+    assert find_breach(Promise(TaskKind.CHECK, "a"), PromiseRecord(error="e"), at(10_000)) is None
 
 
 @pytest.mark.parametrize(("usual", "took", "then"), [(None, 0.2, 0), (100, 200, 200), (100, 10, 90)])
@@ -147,20 +147,20 @@ def test_gaps_are_those_of_the_policy_and_the_repositories_that_are_known_to_be_
     policy = replace(POLICY, upkeep=(), gaps=(PolicyGap("policy.gone", "it is gone"),))
     own = Breach("policy", "", DUE, "policy.gone", "it is gone")
 
-    assert list(gaps(policy, ["a"], DUE)) == [
+    assert list(policy_breaches(policy, ["a"], DUE)) == [
         own,
         Breach("policy", "", DUE, "repository.gone", "there is no BackupRepository b"),
         Breach("policy", "", DUE, "repository.gone", "there is no BackupRepository far"),
     ]
-    assert list(gaps(policy, None, DUE)) == [own]
-    assert list(gaps(replace(policy, suspended=True), [], DUE)) == []
+    assert list(policy_breaches(policy, None, DUE)) == [own]
+    assert list(policy_breaches(replace(policy, suspended=True), [], DUE)) == []
 
 
 def test_times_are_in_utc_whatever_the_zone_of_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", "Asia/Tokyo")
     time.tzset()
 
-    breach = judge(Promise(TaskKind.CHECK, "a"), PromiseRecord(DUE), at(12))
+    breach = find_breach(Promise(TaskKind.CHECK, "a"), PromiseRecord(DUE), at(12))
 
     monkeypatch.undo()
     time.tzset()

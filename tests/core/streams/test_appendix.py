@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from hasteward.streams.divided import Divided
+from hasteward.streams.appendix import AppendixSplitter
 from hasteward.streams.proof import Algorithm, Tail, TailDigest
 
 TEXT = b"a line\n" * 100
@@ -16,7 +16,7 @@ TEXT = b"a line\n" * 100
 @pytest.mark.parametrize("rest", [b"", b"\0", b"\0one\0two" * 99], ids=len)
 def test_the_text_ends_at_the_first_zero_byte(step: int, rest: bytes) -> None:
     whole, text, appendix, digest = TEXT + rest, bytearray(), bytearray(), TailDigest(Algorithm.SHA256)
-    divided = Divided(digest, text.extend, appendix.extend)
+    divided = AppendixSplitter(digest, text.extend, appendix.extend)
 
     for at in range(0, len(whole), step):
         divided.update(whole[at : at + step])
@@ -28,7 +28,7 @@ def test_the_text_ends_at_the_first_zero_byte(step: int, rest: bytes) -> None:
 
 def test_without_a_digest_the_tail_is_that_of_the_text() -> None:
     tail = Tail()
-    divided = Divided(tail, bytearray().extend, bytearray().extend)
+    divided = AppendixSplitter(tail, bytearray().extend, bytearray().extend)
 
     divided.write(b"text\0appendix")
 

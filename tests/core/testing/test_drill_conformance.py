@@ -10,9 +10,9 @@ import pytest
 
 from hasteward import hookimpl
 from hasteward.domain.errors import HastewardError
-from hasteward.kit import scratch_pod
-from hasteward.kit.helperpod import Helper, manifest
-from hasteward.kit.streaming import capture
+from hasteward.kit.kubernetes.helper_pods import Helper, manifest
+from hasteward.kit.processes.streaming import capture
+from hasteward.kit.scratch import pod as scratch_pod
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import ToyEngine, ToyWorld

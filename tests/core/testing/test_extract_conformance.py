@@ -10,8 +10,8 @@ import pytest
 
 from hasteward import hookimpl
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.helperpod import Helper, manifest
-from hasteward.kit.streaming import upload
+from hasteward.kit.kubernetes.helper_pods import Helper, manifest
+from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.streams.proof import Algorithm

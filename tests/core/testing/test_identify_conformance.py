@@ -7,8 +7,8 @@ import pytest
 from hasteward import hookimpl
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.identity import Identity
 from hasteward.domain.reading import Known
+from hasteward.domain.snapshots.identity import Identity
 from hasteward.ports.context import EngineContext
 from hasteward.testing import HEALTHY, ToyEngine, ToyWorld
 from hasteward.testing.conformance import IdentifyConformance

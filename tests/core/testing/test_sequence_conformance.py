@@ -11,7 +11,7 @@ from hasteward import hookimpl
 from hasteward.testing import HEALTHY, ToyEngine, ToyWorld
 from hasteward.testing.conformance import SequenceConformance
 from hasteward.testing.toy.heal import tell
-from hasteward.testing.toy.kept import read_restores, undoable
+from hasteward.testing.toy.kept_data import read_restores, undoable
 
 
 class TestToy(SequenceConformance):

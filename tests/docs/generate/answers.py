@@ -11,11 +11,11 @@ from datetime import UTC, datetime
 
 from pieces import code, prose, table
 
-from hasteward.app import lines, results
-from hasteward.app.document import Result, camel
+from hasteward.app.output import event_lines, results
+from hasteward.app.output.document import Result, camel
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, OutputMode
-from hasteward.cli.render.journal import EventPrinter
+from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.render.schema import with_schema
 from hasteward.domain import events
 from hasteward.domain.plan import Plan, Reversal, Step
@@ -114,7 +114,7 @@ def jsonl_events() -> Iterator[str]:
     yield "`--log-format json` writes the same lines to standard error, each with a `level` (`debug`, `info`,"
     yield "`warning`, `error`); other messages have `level`, `ts`, `command`, `run` and `message`."
     yield ""
-    for (kind, event), line in zip(EXAMPLES.items(), typing.get_args(lines.Line), strict=True):
+    for (kind, event), line in zip(EXAMPLES.items(), typing.get_args(event_lines.Line), strict=True):
         yield f"### {kind}"
         yield ""
         yield prose(line.__doc__)

@@ -35,7 +35,7 @@ from hasteward.builtin.operator.policies.models import (
     BackupRepositorySpec,
     BackupRepositoryStatus,
 )
-from hasteward_standalone.collect.clusters import DATABASES
+from hasteward_standalone.collect.discovery.kubernetes import DATABASES
 from hasteward_standalone.evidence import StandaloneDatabaseSpec
 
 DEPLOY = Path(__file__).resolve().parents[3] / "deploy"

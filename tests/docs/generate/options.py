@@ -6,15 +6,15 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
-from hasteward.builtin.hosts.jobs.settings import OWN
-from hasteward.builtin.hosts.jobs.tables import job_settings
-from hasteward.cli import help_text
+from hasteward.builtin.hosts.jobs.config.tables import job_settings
+from hasteward.builtin.hosts.jobs.settings import JOB_SETTINGS
 from hasteward.cli.catalog import Catalog
-from hasteward.cli.clusters import CLUSTER_SETTINGS
 from hasteward.cli.command import WORK_CODES
-from hasteward.cli.global_flags import unused_flags
-from hasteward.cli.parser import VerbCommand
-from hasteward.cli.repositories import REPOSITORY_SETTINGS
+from hasteward.cli.inference.clusters import CLUSTER_SETTINGS
+from hasteward.cli.inference.repositories import REPOSITORY_SETTINGS
+from hasteward.cli.parsing import help_text
+from hasteward.cli.parsing.global_flags import unused_flags
+from hasteward.cli.parsing.parser import VerbCommand
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY
 from hasteward.config.setting import Kind, Setting
 
@@ -231,7 +231,7 @@ def configuration() -> Iterator[str]:
         clusters=", ".join(map(code, CLUSTER_SETTINGS)),
         repositories=", ".join(map(code, REPOSITORY_SETTINGS)),
         commands=", ".join(map(code, JOBS)),
-        own=", ".join(map(code, ("clusters", "repositories", *OWN))),
+        own=", ".join(map(code, ("clusters", "repositories", *JOB_SETTINGS))),
     )
     rows = [
         (

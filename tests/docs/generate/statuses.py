@@ -10,8 +10,8 @@ from pathlib import Path
 
 from pieces import code, prose, table
 
-from hasteward.app import report
-from hasteward.cli.corrections import BadUsage
+from hasteward.app.output import report
+from hasteward.cli.parsing.corrections import BadUsage
 from hasteward.domain import errors
 
 CORE = Path(__file__).resolve().parents[3] / "core" / "src"

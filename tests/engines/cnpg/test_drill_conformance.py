@@ -9,7 +9,7 @@ import pytest
 import sweeps
 from scratch_pods import ScratchPods
 
-from hasteward.kit.streaming import stream_mark
+from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, PodRef
 from hasteward.testing import HEALTHY, FakeKubernetes, Result, World

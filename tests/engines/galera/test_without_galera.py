@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from hasteward import Known, Refused
-from hasteward_galera.analyse.replication import named_primary
+from hasteward_galera.analyse.replication_primary import named_primary
 from hasteward_galera.facts.objects import parse_cluster
 from hasteward_galera.plugin import plugin
 from hasteward_lab.conformance import Hasteward, cheap_repository

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Absent, Algorithm, Captured, Known, Reading, RunFailed, Unread
-from hasteward_sql.parallel import MIB, Machine, machine_of, sessions, sort_memory, with_oom_kill
+from hasteward_sql.parallel import MIB, Machine, choose_session_count, machine_of, sort_memory, with_oom_kill
 
 HOST = "cores 8\nMemAvailable:   4096 kB\n"
 
@@ -45,7 +45,9 @@ def test_a_machine_that_does_not_answer_is_unknown_and_gets_no_more_memory() -> 
     ],
 )
 def test_sessions(asked: int, machine: Machine, connections: int, busy: bool, count: int) -> None:
-    assert sessions(asked, machine, connections=connections, busy=busy, sort_bytes=64 * MIB) == count
+    assert (
+        choose_session_count(asked, machine, connections=connections, busy=busy, sort_bytes=64 * MIB) == count
+    )
 
 
 def _cgroup_v1(limit: int, *, shared: int = 0) -> str:
@@ -78,7 +80,7 @@ def test_the_sessions_fit_into_a_container_beside_full_buffers(
 
     machine = machine_of(answer, buffers=128 * MIB, pod_limit=pod_limit)
 
-    assert sessions(0, machine, connections=90, busy=False, sort_bytes=64 * MIB) == count
+    assert choose_session_count(0, machine, connections=90, busy=False, sort_bytes=64 * MIB) == count
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward_sql.mysql import gaps as mysql
+from hasteward_sql.mysql.dump import gaps as mysql
 from hasteward_sql.postgresql.dump import gaps as postgresql
 
 HOUR, GIB = 3600, 1024**3

@@ -16,7 +16,7 @@ import pytest
 import sweeps
 from scratch_pods import ScratchPods
 
-from hasteward.domain.check import Verdict
+from hasteward.domain.check import CheckStatus
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PODS, PodRef
@@ -130,7 +130,7 @@ class TestWhatDoctorAsks(_Directory, ChecksConformance):
 
         found = plugin.checks(world.context(), world.cluster)
 
-        assert [one.what for one in found if one.verdict is Verdict.PROBLEM] == [
+        assert [one.what for one in found if one.verdict is CheckStatus.PROBLEM] == [
             "directory /data/gone in db/box-0 does not exist"
         ]
 

@@ -39,15 +39,15 @@ from hasteward import (
     Section,
     Unproven,
 )
-from hasteward.domain.inventory import differences
-from hasteward.domain.kept import Unwanted
-from hasteward.domain.snapshot import PROOF, SnapshotTags, SnapshotType
-from hasteward.pipelines.backup import save
-from hasteward.pipelines.kept import discard, list_kept
+from hasteward.domain.backups.inventory import differences
+from hasteward.domain.restore.kept_data import Unwanted
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, SnapshotType
+from hasteward.pipelines.backup.run import save_proven
+from hasteward.pipelines.discard.run import discard, list_kept
 from hasteward.testing.reporter import Approval
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_standalone.collect.checks import checks
-from hasteward_standalone.collect.mongo.archive import Reader, Writer
+from hasteward_standalone.collect.mongo.archive import ArchiveReader, ArchiveWriter
 from hasteward_standalone.drill.mongo_inventory import ArchiveInventory, Changes
 
 from tests.engines.standalone.support.mongo_kit import (
@@ -682,7 +682,7 @@ def save_as_0_1_0(keeper: Steward, archive: bytes) -> str:
     names = {"engine": CLUSTER.engine, "cluster": CLUSTER.name, "namespace": CLUSTER.namespace}
     run = {"job": context.run.job, "run": context.run.id, "format": "mongo-archive-1", "proof": PROOF}
     tags = SnapshotTags(**names, type=SnapshotType.BACKUP, **run)
-    return save(context, keeper.repository, "here/shop-db/mongodump.archive", tags, produce).snapshot
+    return save_proven(context, keeper.repository, "here/shop-db/mongodump.archive", tags, produce).snapshot
 
 
 @pytest.mark.long
@@ -720,7 +720,7 @@ def test_an_archive_is_read_in_pieces_of_any_size_and_never_whole_if_it_is_cut(
     server: Mongo, keeper: Steward
 ) -> None:
     archive = keeper.repository.files[keeper.backup().snapshot]
-    reader, writer, again = Reader(), Writer(), b""
+    reader, writer, again = ArchiveReader(), ArchiveWriter(), b""
     for byte in archive:
         with pytest.raises(Unproven):
             reader.finish()

@@ -20,11 +20,11 @@ from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_sql.address import Address, Tls
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.clusters import DATABASES, discover
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.discovery.kubernetes import DATABASES, discover
 from hasteward_standalone.drill import drill
-from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, read
-from hasteward_standalone.facts import choice
+from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, parse_spec
+from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.resources import OPTIONS, DbType
 
 CRD = Path(__file__).parents[3] / "deploy" / "crds" / "standalonedatabase.yaml"
@@ -48,12 +48,12 @@ def test_the_crd_and_the_model_have_the_same_fields() -> None:
 
 
 def test_an_object_stands_for_the_options_of_the_command_line() -> None:
-    spec = read(
+    spec = parse_spec(
         {"spec": {"dbType": "mariadb", "secretRef": {"name": "login", "key": "root"}, "dbUser": "keeper"}}
     )
     options = spec.options()
     assert sorted(options) == sorted(option.name for option in OPTIONS if not option.verbs)
-    found = choice(options)
+    found = parse_settings(options)
     assert (found.db_type, found.secret_name, found.secret_key, found.user) == (
         DbType.MARIADB,
         "login",
@@ -74,7 +74,7 @@ def test_an_object_stands_for_the_options_of_the_command_line() -> None:
 )
 def test_what_is_wrong_with_an_object_is_named(spec: Any, message: str) -> None:
     with pytest.raises(InvalidInput, match="StandaloneDatabase shop cannot be used") as caught:
-        read({"metadata": {"name": "shop"}, "spec": spec})
+        parse_spec({"metadata": {"name": "shop"}, "spec": spec})
     assert message in caught.value.message
 
 
@@ -95,7 +95,7 @@ def test_two_objects_with_one_target_are_two_clusters() -> None:
     assert isinstance(found, Known)
     named = [(one.cluster.name, one.options["db_type"]) for one in found.value]
     assert named == [("uploads", "files"), ("wiki", "postgres")]
-    places = {place(context, one.cluster, choice(one.options)) for one in found.value}
+    places = {find_place(context, one.cluster, parse_settings(one.options)) for one in found.value}
     assert places == {PodRef("web", "wiki-0", "main")}
 
 
@@ -112,10 +112,10 @@ def test_databases_on_other_hosts_keep_their_names_and_share_a_pod_of_their_name
     found = discover(context, "")
 
     assert isinstance(found, Known)
-    assert {one.cluster.name: choice(one.options).address for one in found.value} == {
+    assert {one.cluster.name: parse_settings(one.options).address for one in found.value} == {
         name: Address(f"{name}.example", 0, Tls.VERIFY, "/ca.crt") for name in ("billing", "shop")
     }
-    places = {place(context, one.cluster, choice(one.options)) for one in found.value}
+    places = {find_place(context, one.cluster, parse_settings(one.options)) for one in found.value}
     assert places == {PodRef("web", "clients", "main")}
 
 
@@ -139,7 +139,7 @@ def test_databases_on_other_hosts_keep_their_names_and_share_a_pod_of_their_name
 )
 def test_an_address_that_is_none_is_refused(options: dict[str, Any], message: str) -> None:
     with pytest.raises(InvalidInput, match=message) as caught:
-        choice({"db_type": "mariadb", **options})
+        parse_settings({"db_type": "mariadb", **options})
     assert "secret" not in caught.value.message
 
 

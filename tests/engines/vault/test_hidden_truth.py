@@ -19,11 +19,12 @@ from hasteward.domain.plan import Reversal
 from hasteward.domain.reading import Absent, Known, Unread
 from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.pipelines.repair.decision import Decision
+from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
 from hasteward_vault.analyse import analyse, leads
 from hasteward_vault.diagnose import report
 from hasteward_vault.evidence import (
+    AutopilotPeer,
     Evidence,
     MemberEvidence,
     Peer,
@@ -33,9 +34,8 @@ from hasteward_vault.evidence import (
     SetFacts,
     Status,
     Volume,
-    Watched,
 )
-from hasteward_vault.plan import Kind, repair_plan
+from hasteward_vault.plan import StepKind, repair_plan
 
 from tests.engines.vault.support.vault_kit import CLUSTER
 
@@ -169,7 +169,7 @@ def raft(truth: Truth, node: Node) -> Raft:
     near = {other.name for other in truth.nodes if truth.works(other) and other.side == node.side}
     near |= set(truth.outside) if node.side == 0 else set()
     watched = tuple(
-        Watched(
+        AutopilotPeer(
             name,
             healthy=name in near or not leads,
             alive=True,
@@ -224,7 +224,7 @@ def planned(shown: Evidence, request: RepairRequest) -> RepairPlan:
     """What the pipeline would do; nothing when a gate or the engine refuses."""
     found = report(CLUSTER, shown)
     decision = decide(found, request)
-    if not isinstance(decision, Decision):
+    if not isinstance(decision, RepairDecision):
         return RepairPlan(())
     try:
         return repair_plan(CLUSTER, shown, analyse(shown), decision.targets)
@@ -262,17 +262,17 @@ def check(truth: Truth, request: RepairRequest) -> RepairPlan:
         kinds = [act.kind for act in treatment.acts]
         assert name != leader.name, "who holds everything is never overwritten nor stopped"
         for act in treatment.acts:
-            if act.kind == Kind.REMOVE_PEER:
+            if act.kind == StepKind.REMOVE_PEER:
                 removed = act.args["peer"]
                 assert removed not in truth.outside, "who is heard of is never taken out as dead"
                 voters.discard(removed)
                 working.discard(removed)
-        if Kind.RESTART in kinds:
+        if StepKind.RESTART in kinds:
             assert name not in working, "who follows is not stopped"
-        if Kind.WIPE in kinds:
+        if StepKind.WIPE in kinds:
             node = next(node for node in truth.nodes if node.name == name)
             alone = node.data and not node.voter
-            assert not alone or kinds.index(Kind.CAPTURE) < kinds.index(Kind.WIPE), (
+            assert not alone or kinds.index(StepKind.CAPTURE) < kinds.index(StepKind.WIPE), (
                 "captured before it is lost"
             )
             assert not alone or request.escrow
@@ -291,11 +291,11 @@ def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -
     first_loss = next(
         place for place, act in enumerate(treatment.acts) if act.reversal is Reversal.FORWARD_ONLY
     )
-    captured = {act.member for act in treatment.acts[:first_loss] if act.kind == Kind.CAPTURE}
+    captured = {act.member for act in treatment.acts[:first_loss] if act.kind == StepKind.CAPTURE}
     holders = {node.name: (node.term, node.applied) for node in truth.nodes if node.data}
     assert captured == set(holders), "whoever holds anything is captured before the way back ends"
     assert holders[survivor.name] == max(holders.values()), "nobody that is left holds more"
-    assert kinds.count(Kind.ALONE) == 1
+    assert kinds.count(StepKind.ALONE) == 1
     if survivor.voter:
         votes = sum(node.voter for node in truth.nodes if node.data)
         assert votes < len(truth.voters) // 2 + 1, "a majority that is left elects a leader itself"

@@ -322,7 +322,7 @@ class SweepWorld:
 
     def all_proven_backups(self) -> list[bytes]:
         """The stored bytes of every proven snapshot."""
-        from hasteward.domain.snapshot import entries
+        from hasteward.domain.snapshots.listing import entries
 
         proven = [entry for entry in entries(self.repository.listed) if entry.proven]
         return [self.repository.files[entry.snapshot.id] for entry in proven]

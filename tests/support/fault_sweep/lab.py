@@ -17,7 +17,7 @@ from typing import Any
 
 from fault_sweep import points as table
 from fault_sweep.gates import Door, Gate, LockGate, StoreGate, StreamGate, processes, wait_for
-from hasteward.adapters.restic.known import default_state_file
+from hasteward.adapters.restic.known_repositories import default_state_file
 
 WHERE = ("-e", "cnpg", "-c", "pg", "-n", "db")
 PASSWORD = "correct horse battery"

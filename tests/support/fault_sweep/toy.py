@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 from hasteward import hookimpl
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward.ports.context import (
     DumpOptions,
     DumpProof,

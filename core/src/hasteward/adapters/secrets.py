@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 
 #: Shorter secrets are not masked, because that would mask parts of any word.
 SHORTEST = 4

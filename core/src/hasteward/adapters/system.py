@@ -58,7 +58,7 @@ def zone_tag(moment: datetime, name: str = "") -> str:
     The zone is `name`, or this machine's zone if `name` is empty.
     """
     zone_name = name or local_zone()
-    time_zone = zone.named(zone_name)
+    time_zone = zone.zone_by_name(zone_name)
     return zone.to_tag(moment.astimezone(time_zone), zone_name if time_zone else "")
 
 
@@ -70,7 +70,7 @@ def local_zone() -> str:
     if name.endswith("UTC"):
         # A container may have its host's zone file mounted over the UTC file, so this name is unreliable.
         return ""
-    return name if zone.named(name) else ""
+    return name if zone.zone_by_name(name) else ""
 
 
 def leave_no_core_dump() -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
-from hasteward.app.report import known
+from hasteward.app.output.report import as_hasteward_error
 from hasteward.domain.capability import Capability
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.ports.request import Access, ClusterRequest
@@ -48,13 +48,13 @@ class Search:
         try:
             return spec.discover(context=context, namespace=self.namespace)
         except Exception as failure:  # noqa: BLE001  what one engine raises must not hide the others' clusters
-            return Unread(known(failure).message)
+            return Unread(as_hasteward_error(failure).message)
 
     def all(
         self, run: Execution, engines: Sequence[Engine]
     ) -> tuple[list[tuple[Engine, FoundCluster]], list[tuple[Engine, Unread]]]:
         """Return the clusters of `engines`, sorted by namespace and name, and the listings that failed."""
-        readings = each(engines, lambda engine: self.clusters(run, engine))
+        readings = map_in_threads(engines, lambda engine: self.clusters(run, engine))
         clusters: list[tuple[Engine, FoundCluster]] = []
         failures: list[tuple[Engine, Unread]] = []
         for engine, reading in zip(engines, readings, strict=True):
@@ -76,13 +76,13 @@ def _by_namespace_and_name(pair: tuple[Engine, FoundCluster]) -> tuple[str, str,
     return cluster.namespace, cluster.name, cluster.engine
 
 
-def discovering(run: Execution) -> list[Engine]:
+def discovering_engines(run: Execution) -> list[Engine]:
     """Return the engines that can list their clusters, sorted by name."""
     engines = sorted(run.plugins.engines.items())
     return [engine for _, engine in engines if engine.supports(Capability.DISCOVER)]
 
 
-def each(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
+def map_in_threads(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
     """Call `act` for all items, up to `at_once` at a time, and return the results in order.
 
     `act` must not raise. If only one call can run at a time, the caller's thread is used. Otherwise daemon

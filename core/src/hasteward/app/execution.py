@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file
-from hasteward.app.document import dumps
-from hasteward.app.lines import Line, ProgressLine, WarningLine
-from hasteward.app.observed import observers_of
+from hasteward.app.observing.loader import observers_of
+from hasteward.app.output.document import dumps
+from hasteward.app.output.event_lines import Line, ProgressLine, WarningLine
+from hasteward.app.output.report import as_hasteward_error, envelope, errors_of, report
+from hasteward.app.output.results import Envelope, PlanData
 from hasteward.app.own_paths import own_paths
 from hasteward.app.recorder import Recorder
-from hasteward.app.report import envelope, errors_of, known, report
-from hasteward.app.results import Envelope, PlanData
 from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import (
@@ -36,10 +36,10 @@ from hasteward.domain.errors import (
 from hasteward.domain.events import Planned, Warned
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
+from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
-from hasteward.domain.saved import others_may_read
-from hasteward.domain.share import ServerShare
-from hasteward.pipelines.observing import Observers
+from hasteward.domain.text import others_may_read
+from hasteward.pipelines.common.observers import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.host import Host
@@ -59,7 +59,7 @@ from hasteward.ports.request import (
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.process import Launcher
-    from hasteward.app.run_parts import Assignment
+    from hasteward.app.observing.run_parts import Assignment
     from hasteward.ports.repository import Repository
 
 
@@ -216,10 +216,10 @@ class Execution:
         would receive the credentials of that second repository.
         """
         if beside is not None and request.credentials is beside.credentials:
-            from hasteward.adapters.restic.pair import require_apart
+            from hasteward.adapters.restic.pair import require_separate_credentials
 
             credentials = os.environ if request.credentials is None else request.credentials
-            require_apart(beside.location, request.location, credentials)
+            require_separate_credentials(beside.location, request.location, credentials)
         secret = self.secret(request.password, request.access)
         # if there are several, only restic's adapter knows whose password was rejected
         self.password_source = "" if self._repositories else secret.source
@@ -302,7 +302,7 @@ class Execution:
         The context's `approve` also takes the cluster's Lease, and holds it until the end of the ``with``
         block.
         """
-        from hasteward.pipelines.approval import guarded
+        from hasteward.pipelines.common.approval import guarded
 
         self.engine(request)
         return guarded(self.context(request), lock=request.cluster)
@@ -459,7 +459,7 @@ class Execution:
         except KeyboardInterrupt as interrupt:
             error = Interrupted(f"stopped by {getattr(interrupt, 'signal_name', 'SIGINT')}")
         except Exception as failure:  # noqa: BLE001  the edge: everything ends as one error and a status
-            error = known(failure)
+            error = as_hasteward_error(failure)
         self.release()
         if isinstance(error, WrongPassword) and self.password_source:
             error.hint = f"the password was taken from {self.password_source}; give this repository's own"
@@ -498,7 +498,7 @@ class Execution:
 
         These are the run itself and its findings, any nested work such as jobs, and the status of the host.
         """
-        from hasteward.app.run_parts import Assignment, parts_of
+        from hasteward.app.observing.run_parts import Assignment, parts_of
 
         info = self._info
         answer = finished.answer()

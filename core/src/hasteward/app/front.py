@@ -52,9 +52,9 @@ from hasteward.builtin.triage.request import TriageRequest
 from hasteward.builtin.undo.request import UndoRequest
 from hasteward.builtin.verify.native import NativeVerifyRequest
 from hasteward.builtin.verify.request import VerifyRequest
-from hasteward.domain.kept import Unwanted
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.restore.kept_data import Unwanted
+from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.ports.request import (
     Access,
     ClusterRequest,

@@ -17,14 +17,14 @@ _XDG_DEFAULTS = {"CONFIG": ".config", "STATE": ".local/state", "CACHE": ".cache"
 _PATH_SUFFIXES = ("_file", "_ca", "cacert", "backups_path", "kubeconfig", "cache_dir")
 
 
-def named_in(settings: Iterable[tuple[str, object]]) -> Iterator[str]:
+def paths_in_settings(settings: Iterable[tuple[str, object]]) -> Iterator[str]:
     """Yield the paths in the values of settings, including nested tables.
 
     For a command such as ``cat FILE``, these are the arguments that are existing files.
     """
     for name, value in settings:
         if isinstance(value, Mapping):
-            yield from named_in(value.items())
+            yield from paths_in_settings(value.items())
         elif name.endswith(_PATH_SUFFIXES) and isinstance(value, str):
             yield value.removeprefix("local:")
         elif name.endswith("_command") and isinstance(value, str | list | tuple):
@@ -43,7 +43,7 @@ def own_paths(named: Iterable[str], repositories: Iterable[RepositoryRequest]) -
 
     variables = [(name.lower(), value) for name, value in os.environ.items()]
     own_variables = [(name, value) for name, value in variables if name.startswith(("hasteward_", "restic_"))]
-    paths = [*named, *named_in(own_variables)]
+    paths = [*named, *paths_in_settings(own_variables)]
     for repository in repositories:
         paths.append(repository.location.removeprefix("local:"))
         if isinstance(repository.password, PasswordFile):

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from datetime import datetime
 
 from hasteward.adapters.secrets import Secrets
-from hasteward.app.lines import Line, RecentLines, line_of, plan_data
-from hasteward.app.results import PlanData, WarningData
+from hasteward.app.output.event_lines import Line, RecentLines, line_of, plan_data
+from hasteward.app.output.results import PlanData, WarningData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Warned
 
 

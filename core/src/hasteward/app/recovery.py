@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.report import known
+from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.world import is_out_of_reach
-from hasteward.domain.check import Check, Verdict
+from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.moment import shown
+from hasteward.domain.moment import format_moment
 from hasteward.ports.recovery import RecoveryOptions
 
 if TYPE_CHECKING:
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 
-def up_to_now(
+def untargeted_options(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
 ) -> RecoveryOptions:
     """Return recovery options without a target. The repository is opened only if the engine needs backups."""
 
     def backups() -> Iterable[RestoreSource]:
-        from hasteward.pipelines.cluster_history import ClusterHistory
+        from hasteward.pipelines.recover.history import ClusterHistory
 
         if repository is None or is_out_of_reach(repository):
             raise InvalidInput(
@@ -49,7 +49,7 @@ def check_window(
     """
     try:
         engine = run.engine(request)
-        options = up_to_now(run, request, repository)
+        options = untargeted_options(run, request, repository)
         if not engine.supports("recovery_window"):
             return None
         context = run.context(request)
@@ -57,17 +57,20 @@ def check_window(
     except Refused as refusal:
         is_off = refusal.code == "recovery.off"
         state = "is off" if is_off else "needs attention"
-        status = Verdict.OK if is_off else Verdict.WARNING
+        status = CheckStatus.OK if is_off else CheckStatus.WARNING
         return Check("recovery", f"point-in-time recovery {state}: {refusal.message}", status, refusal.hint)
     except Exception as failure:  # noqa: BLE001  the rest of a triage must still be reported
-        error = known(failure)
+        error = as_hasteward_error(failure)
         return Check(
-            "recovery", f"the recovery window is not known: {error.message}", Verdict.SKIPPED, error.hint
+            "recovery", f"the recovery window is not known: {error.message}", CheckStatus.SKIPPED, error.hint
         )
     if window is None:
         return None
     # rounded inwards, so that both times can be given to --at
     earliest = datetime.fromtimestamp(math.ceil(window.earliest.timestamp()), UTC)
     latest = max(earliest, window.latest.astimezone(UTC).replace(microsecond=0))
-    text = f"point-in-time recovery from {shown(earliest)} to {shown(latest)}, by {window.source}"
+    text = (
+        f"point-in-time recovery from {format_moment(earliest)} to {format_moment(latest)},"
+        f" by {window.source}"
+    )
     return Check("recovery", "; ".join([text, *window.notes]))

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from hasteward.adapters.files import atomic_file, read_json
-from hasteward.app.document import dumps
+from hasteward.app.output.document import dumps
 from hasteward.domain.errors import DependencyError
 from hasteward.kit.xdg import xdg_path
 

@@ -21,9 +21,9 @@ from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
-    from hasteward.adapters.restic.known import KnownRepositories
+    from hasteward.adapters.restic.known_repositories import KnownRepositories
     from hasteward.config.resolve import Settings
-    from hasteward.domain.snapshot import Snapshot
+    from hasteward.domain.snapshots.listing import Snapshot
     from hasteward.ports.repository import Repository, RepositoryInfo
 
 
@@ -99,12 +99,12 @@ def processes() -> Host:
     Its lock files are in the state directory, or in a temporary directory if that cannot be written.
     """
     from hasteward.adapters.host.processes import HostProcesses
-    from hasteward.adapters.restic.environment import can_make, temporary_directory
-    from hasteward.adapters.restic.known import default_state_file
+    from hasteward.adapters.restic.environment import is_writable_or_creatable, temporary_directory
+    from hasteward.adapters.restic.known_repositories import default_state_file
 
     state = default_state_file(os.environ)
     folder = state.parent if state else None
-    if folder is None or not can_make(folder / "locks"):
+    if folder is None or not is_writable_or_creatable(folder / "locks"):
         folder = Path(temporary_directory(os.environ), f"hasteward-{os.getuid()}")
     return HostProcesses(os.environ, folder / "locks")
 
@@ -162,7 +162,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
 
 def known_repositories() -> KnownRepositories:
     """Return the record of the repositories that this machine has used."""
-    from hasteward.adapters.restic.known import KnownRepositories, default_state_file
+    from hasteward.adapters.restic.known_repositories import KnownRepositories, default_state_file
 
     return KnownRepositories(default_state_file(os.environ))
 

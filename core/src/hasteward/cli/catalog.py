@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any
 
-from hasteward.cli.command import Command, imported, with_mode
+from hasteward.cli.command import Command, import_target, with_mode
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY, SHARED
 from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.domain.errors import InvalidInput
@@ -71,7 +71,7 @@ class Catalog:
     def target(self, spec: CommandSpec) -> Any:
         """Import the `Command`, or the function of a command."""
         try:
-            return imported(spec.target)
+            return import_target(spec.target)
         except (ImportError, AttributeError) as error:
             raise InvalidInput(
                 f"the command {spec.name!r} of a plugin cannot be loaded: {error}", code="plugin.command"
@@ -102,7 +102,7 @@ class Catalog:
         Returns None for a function that parses its arguments itself. Raises InvalidInput for a bad option.
         """
         if spec.context:
-            from hasteward.cli.contributed import with_context
+            from hasteward.cli.plugin_command import with_context
 
             command = with_context(spec, lambda: self.target(spec))
         else:

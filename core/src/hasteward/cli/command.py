@@ -12,7 +12,7 @@ from hasteward.config.setting import Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.app.document import Result
+    from hasteward.app.output.document import Result
     from hasteward.app.run import Request
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
@@ -196,7 +196,7 @@ def with_mode(first: Command, flag: str, other: Command) -> Command:
     )
 
 
-def imported(target: Any) -> Any:
+def import_target(target: Any) -> Any:
     """Import the object that ``module:name`` refers to. Anything but a string is returned unchanged."""
     if not isinstance(target, str):
         return target

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import cast
 
 from hasteward.app.execution import Execution
-from hasteward.app.own_paths import named_in
+from hasteward.app.own_paths import paths_in_settings
 from hasteward.cli.flags import shown_flags, suggested_flags
 from hasteward.cli.shared import secret_variables
 from hasteward.config import password, variables
@@ -22,13 +22,13 @@ from hasteward.config.resolve import Origin, Settings, without_flags
 from hasteward.config.setting import engine_settings
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.command_secrets import secrets_in
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.hosts.command_secrets import secrets_in
+from hasteward.domain.hosts.prefix import host_name, place_name
 from hasteward.domain.option import Value
-from hasteward.domain.prefix import host_name, place_name
-from hasteward.domain.restic import ResticOptions
-from hasteward.domain.saved import others_may_read
-from hasteward.domain.selection import Selection
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.text import others_may_read
 from hasteward.plugins import INSTALL_AN_ENGINE, Lookup
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
@@ -240,7 +240,7 @@ class Inputs:
         resolved = (*self.settings.all(), *self.settings.of_repository.all())
         given = ((item.setting.name, item.value) for item in resolved)
         settings = (*given, *file.values.items(), *file.options.items(), *file.tables.items())
-        return (str(file.path or ""), *named_in(settings))
+        return (str(file.path or ""), *paths_in_settings(settings))
 
     def _refuse_ignored(self, info: EngineInfo) -> None:
         """Refuse a flag that this engine ignores. In the environment or file it may be for another engine."""
@@ -296,11 +296,11 @@ class Inputs:
     def moment(self, name: str) -> datetime:
         """Parse the setting `name` as a time in the past, in the run's time zone."""
         from hasteward.domain.moment import parse_moment
-        from hasteward.domain.zone import named
+        from hasteward.domain.zone import zone_by_name
 
         flag = self.settings.resolved(name).setting.flag
         now = self.execution.clock.now()
-        return parse_moment(self.settings.text(name), now, named(self.time_zone), flag)
+        return parse_moment(self.settings.text(name), now, zone_by_name(self.time_zone), flag)
 
     def listed_namespace(self) -> str:
         """Return the namespace to list; "" means all namespaces."""
@@ -381,7 +381,7 @@ class Inputs:
     def _credentials(self) -> Mapping[str, str] | None:
         """Return the backend's variables from the configured file or command; None if neither is set."""
         settings = self.settings.of_repository
-        source = password.strongest(settings, password.CREDENTIALS)
+        source = password.highest_priority(settings, password.CREDENTIALS)
         if source is None:
             return None
         if source.setting.name == password.CREDENTIALS_COMMAND:
@@ -397,7 +397,7 @@ class Inputs:
     def _password(self) -> Password:
         """Return where the repository's password comes from, without reading it. Warn if it is in a flag."""
         settings = self.settings.of_repository
-        source = password.chosen(settings)
+        source = password.password_source(settings)
         name = source.setting.name
         value = settings.text(name)
         place = source.place

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward.cli.catalog import Catalog, plugin_settings
-from hasteward.cli.command import Command, imported
+from hasteward.cli.command import Command, import_target
 from hasteward.cli.shared import BASIC
 from hasteward.config.setting import Setting
 
@@ -22,7 +22,7 @@ class Entry:
 
     def load(self) -> Command:
         """Import the command."""
-        command: Command = imported(self.module)
+        command: Command = import_target(self.module)
         return command
 
 

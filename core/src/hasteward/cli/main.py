@@ -14,7 +14,7 @@ from hasteward.domain.errors import ExitCode, HastewardError, Interrupted
 
 if TYPE_CHECKING:
     from hasteward.app.world import World
-    from hasteward.cli.parser import Contributed, Invocation
+    from hasteward.cli.parsing.parser import Contributed, Invocation
     from hasteward.plugins import Plugins
 
 
@@ -31,9 +31,9 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
             return ExitCode.OK
     # collecting garbage during imports and parsing takes time and finds nothing
     gc.disable()
-    from hasteward.cli.signals import Stopped, handled
+    from hasteward.cli.signals import Stopped, handling_signals
 
-    with handled():
+    with handling_signals():
         try:
             return _main(arguments, world, owns_process=argv is None)
         except SystemExit as error:
@@ -51,8 +51,8 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
 
 def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> int:
     """Parse the arguments and run the command. Core dumps are disabled only if we own the process."""
-    from hasteward.cli import parser
-    from hasteward.cli.render.written import written
+    from hasteward.cli.parsing import parser
+    from hasteward.cli.render.write_errors import converting_write_errors
     from hasteward.cli.shared import SHARED
     from hasteward.plugins import built_in, installed_entry_points, load
 
@@ -61,7 +61,7 @@ def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> i
         return load(world.entry_points() if world else installed_entry_points(), SHARED, after=built_in())
 
     try:
-        with written(sys.stdout):
+        with converting_write_errors(sys.stdout):
             invocation = parser.parse(arguments, plugins)
     except parser.UsageProblem as error:
         raise _bad_usage(error, plugins) from error
@@ -89,9 +89,9 @@ def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> i
 
 
 def _report_error(error: Exception, arguments: Sequence[str]) -> int:
-    from hasteward.cli.run import failed  # slow to import, and --help does without it
+    from hasteward.cli.run import report_early_error  # slow to import, and --help does without it
 
-    return failed(error, arguments)
+    return report_early_error(error, arguments)
 
 
 def _exit_status(error: SystemExit) -> int:
@@ -104,8 +104,8 @@ def _exit_status(error: SystemExit) -> int:
 
 def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardError:
     """Convert typer's usage error. For an unknown option, name the commands or plugins it may belong to."""
-    from hasteward.cli.corrections import BadUsage
-    from hasteward.cli.parser import unknown_option
+    from hasteward.cli.parsing.corrections import BadUsage
+    from hasteward.cli.parsing.parser import unknown_option
 
     context = getattr(error, "ctx", None)
     path = getattr(context, "command_path", "hasteward")
@@ -130,7 +130,7 @@ def _require_linux(asked: Invocation | Contributed) -> None:
     """Raise DependencyError on other systems than Linux, except for `version` and a plugin's ``--help``."""
     harmless = getattr(asked, "command", "") == "version" or "--help" in asked.arguments
     if not (harmless or sys.platform.startswith("linux")):
-        from hasteward.cli.container import refusal
+        from hasteward.cli.docker_hint import refusal
 
         raise refusal(asked)
 

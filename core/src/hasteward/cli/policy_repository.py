@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from hasteward.app.clusters import Search, discovering
+from hasteward.app.clusters import Search, discovering_engines
 from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.tables import tables
@@ -59,7 +59,9 @@ def clusters_named(inputs: Inputs, name: str, *, namespace: str, engine: str) ->
     The answer is Unread if any listing fails, because that listing may hide a namesake.
     """
     run = inputs.execution
-    engines = [candidate for candidate in discovering(run) if engine.lower() in {"", candidate.info.name}]
+    engines = [
+        candidate for candidate in discovering_engines(run) if engine.lower() in {"", candidate.info.name}
+    ]
     listed, unread = Search(inputs.access, namespace, inputs.engine_options()).all(run, engines)
     if unread:
         _engine, failure = unread[0]

@@ -13,22 +13,27 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.adapters.system import SystemClock
 from hasteward.app.execution import Finished
-from hasteward.app.report import envelope, known
-from hasteward.app.results import Envelope
+from hasteward.app.output.report import as_hasteward_error, envelope
+from hasteward.app.output.results import Envelope
 from hasteward.app.world import World
 from hasteward.cli.catalog import Catalog
-from hasteward.cli.clusters import with_cluster, with_only_cluster
-from hasteward.cli.command import Answer, Command, Work, imported
-from hasteward.cli.discovered import has_table, with_declared_options, with_namespace, with_policy_repository
-from hasteward.cli.missing import require_all
+from hasteward.cli.command import Answer, Command, Work, import_target
+from hasteward.cli.diagnostics.missing_settings import require_all
+from hasteward.cli.inference.clusters import apply_cluster_table, assume_only_cluster
+from hasteward.cli.inference.command_line import TypedCommand
+from hasteward.cli.inference.discovery import (
+    apply_declared_options,
+    assume_namespace,
+    assume_policy_repository,
+    has_table,
+)
+from hasteward.cli.inference.repositories import RESTIC_VARIABLES, with_default_repository, with_repository
 from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
-from hasteward.cli.repositories import RESTIC_VARIABLES, with_default_repository, with_repository
 from hasteward.cli.session import Session, hide_environment
-from hasteward.cli.suggested import completed, repeated
-from hasteward.cli.summary import summarized
-from hasteward.cli.typed import TypedCommand
+from hasteward.cli.suggestions import complete_command, repeat_command
+from hasteward.cli.termination_message import write_summary
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Settings, resolve, resolve_job
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
@@ -36,7 +41,7 @@ from hasteward.domain.events import StepDone
 from hasteward.plugins import DISABLE_VARIABLE, built_in, switched_off
 
 if TYPE_CHECKING:
-    from hasteward.cli.parser import Invocation
+    from hasteward.cli.parsing.parser import Invocation
 
 
 def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> int:
@@ -69,11 +74,11 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     finished = session.execution.start(
         act, prepare=prepare, may_idle=asked.verb.may_idle, observed=asked.verb.observed
     )
-    status = summarized(finished.answer(), session.console)
+    status = write_summary(finished.answer(), session.console)
     if finished.error is None:
         return _print_answer(session, finished, answers[0], asked.verb) or status
     _print_failure(
-        session, finished, finished.error, again_with=partial(repeated, asked.command_words(), settings)
+        session, finished, finished.error, again_with=partial(repeat_command, asked.command_words(), settings)
     )
     return status
 
@@ -91,7 +96,7 @@ def _explaining(command: TypedCommand) -> Iterator[None]:
     try:
         yield
     except InvalidInput as error:
-        from hasteward.cli.unknown import explain
+        from hasteward.cli.diagnostics.explanations import explain
 
         with suppress(HastewardError):  # the command's own error matters more
             explain(command, error)
@@ -102,28 +107,28 @@ def _complete_settings(command: TypedCommand) -> None:
     """Fill in the settings that were not typed: from Kubernetes, the snapshot id and the named tables."""
     session = command.session
     console = session.console
-    console.complete = partial(completed, session.settings, confirm=not console.interactive)
+    console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
     without_table = may_be_in_kubernetes(session) and not has_table(session)
     if without_table:
-        with_namespace(command)
-        with_policy_repository(command)  # first, because a snapshot's id is looked up there
+        assume_namespace(command)
+        assume_policy_repository(command)  # first, because a snapshot's id is looked up there
     if command.ids or (command.asked.verb.backups_only and not command.needs_cluster):
-        from hasteward.cli.snapshots import with_snapshot
+        from hasteward.cli.inference.snapshots import assume_from_snapshot
 
-        with_snapshot(command)
+        assume_from_snapshot(command)
     if command.needs_cluster or ("cluster" in session.settings and session.settings.text("cluster")):
         if command.omits("cluster"):
-            with_only_cluster(command)
+            assume_only_cluster(command)
         # a cluster that only its snapshot describes has no table, even if one has its name
         is_from_snapshot = command.assumed.get("engine") and command.assumed.get("cluster")
         if session.settings.text("cluster") and not is_from_snapshot:
-            with_cluster(command.in_full, session, command.environ)
+            apply_cluster_table(command.in_full, session, command.environ)
     if without_table and may_be_in_kubernetes(session):
-        with_declared_options(command)
+        apply_declared_options(command)
     elif may_be_in_kubernetes(session):
-        with_policy_repository(command)  # only now has the table said where the cluster is
+        assume_policy_repository(command)  # only now has the table said where the cluster is
     # suggested commands repeat the repository's name, not the values of its table
-    console.complete = partial(completed, session.settings, confirm=not console.interactive)
+    console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
     if "backups_path" in session.settings:
         session.use(with_repository(with_default_repository(command)))
         location = session.settings.resolved("backups_path")
@@ -139,14 +144,14 @@ def _execute(command: TypedCommand) -> Answer:
     if not isinstance(work, Work):
         return work
     if "watch" in session.settings and session.settings.flag("watch"):
-        from hasteward.cli.watch import watched
+        from hasteward.cli.watch import watch_request
 
-        return watched(session, work)
+        return watch_request(session, work)
     answer = session.perform(work.request, work.text, to_stderr=work.to_stderr)
     if getattr(answer.data, "matches_nothing", False) and session.console.mode is OutputMode.HUMAN:
-        from hasteward.cli.nearby import with_nearby
+        from hasteward.cli.diagnostics.similar_backups import with_similar_backups
 
-        return with_nearby(command, answer)
+        return with_similar_backups(command, answer)
     return answer
 
 
@@ -170,7 +175,7 @@ def _print_answer(session: Session, finished: Finished, answer: Answer, command:
         elif console.mode is OutputMode.HUMAN:
             console.answer(answer.human(answer.data, console.paint))
         elif console.mode is OutputMode.PROMETHEUS:
-            console.answer(imported(command.metrics)(answer.data))
+            console.answer(import_target(command.metrics)(answer.data))
         else:
             print_envelope(console, finished.answer())
     except BrokenPipeError:
@@ -197,9 +202,9 @@ def _print_failure(
     _print_error(session.console, error)
 
 
-def failed(error: Exception, arguments: Sequence[str]) -> int:
+def report_early_error(error: Exception, arguments: Sequence[str]) -> int:
     """Print an error from before the settings were known, in the format that the arguments ask for."""
-    failure = known(error)
+    failure = as_hasteward_error(error)
     if failure.code in {"usage", "config.unknown_key"}:
         if off := switched_off():
             failure.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
@@ -214,7 +219,7 @@ def failed(error: Exception, arguments: Sequence[str]) -> int:
     console = Console(mode, color=not os.environ.get("NO_COLOR"), verbose=verbose, log=log)
     hide_environment(console)
     answer = _early_envelope(arguments, failure)
-    status = summarized(answer, console)
+    status = write_summary(answer, console)
     if mode.has_envelope:
         print_envelope(console, answer)
     _print_error(console, failure)

@@ -13,7 +13,7 @@ from hasteward.app.world import World, has_kubernetes
 from hasteward.cli.command import Answer, Text
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.render.console import Console, Log, OutputMode
-from hasteward.cli.render.journal import EventPrinter
+from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.shared import SHARED, secret_variables
 from hasteward.config.resolve import Origin, Settings
 from hasteward.plugins import built_in
@@ -22,9 +22,9 @@ from hasteward.ports.request import (
 )
 
 if TYPE_CHECKING:
-    from hasteward.app.results import Envelope
+    from hasteward.app.observing.run_parts import Assignment
+    from hasteward.app.output.results import Envelope
     from hasteward.app.run import Request
-    from hasteward.app.run_parts import Assignment
 
 #: set by `Runs.start` to the id that it has recorded for this run
 RECORD_VARIABLE = "HASTEWARD_RECORD"
@@ -157,9 +157,11 @@ class Session(Inputs):
 
     def _describe_work(self, work: Assignment, answer: Envelope) -> Assignment:
         """Add what notifications need to `work`: names, repository, selection and the last success."""
-        from hasteward.cli.assignment import described, of_command
+        from hasteward.cli.notifications.assignment import describe_work, identify_command
 
-        return of_command(described(work, self.settings, self.console.complete), self.settings, answer)
+        return identify_command(
+            describe_work(work, self.settings, self.console.complete), self.settings, answer
+        )
 
     def _traced(self, world: World) -> World:
         """With ``--verbose``, log every call to Kubernetes and restic."""

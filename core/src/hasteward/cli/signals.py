@@ -37,7 +37,7 @@ def can_stop() -> bool:
 
 
 @contextlib.contextmanager
-def handled() -> Iterator[None]:
+def handling_signals() -> Iterator[None]:
     """Handle signals during the block. The second signal kills the process at once."""
     if threading.current_thread() is not threading.main_thread():
         yield

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from hasteward.app.document import dumps
+from hasteward.app.output.document import dumps
 from hasteward.cli.command import Answer, Work
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.envelope import print_envelope
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from hasteward.cli.session import Session
 
 
-def watched(session: Session, work: Work) -> Answer:
+def watch_request(session: Session, work: Work) -> Answer:
     """Repeat the request until the run is interrupted.
 
     Of text output, only new lines are printed. JSON and YAML are printed whole if anything has changed.

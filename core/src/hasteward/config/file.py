@@ -15,7 +15,7 @@ from hasteward.config.setting import Setting, Value
 from hasteward.config.toml_errors import explain_toml_error
 from hasteward.config.values import from_toml
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.saved import NotText, others_may_read, text_of
+from hasteward.domain.text import NotText, others_may_read, text_of
 from hasteward.kit.small_file import read_small
 from hasteward.kit.xdg import xdg_path
 

@@ -22,13 +22,13 @@ SOURCES = frozenset({FILE, COMMAND, SECRET, *CREDENTIALS})
 _PRIORITY = {Origin.FLAG: 4, Origin.TABLE: 3, Origin.ENVIRONMENT: 2, Origin.FILE: 1, Origin.DEFAULT: 0}
 
 
-def chosen(settings: Settings) -> Resolved:
+def password_source(settings: Settings) -> Resolved:
     """Return the password setting with the highest priority: flag, table, environment, top of the file.
 
     With equal priority, a setting that says where the password is takes precedence over the password itself,
     as in restic. Two flags, or two places, exclude each other. Raises InvalidInput, also if none is set.
     """
-    source = strongest(settings, WAYS)
+    source = highest_priority(settings, WAYS)
     if source is None:
         raise InvalidInput(
             "the password of the repository is not given",
@@ -38,7 +38,7 @@ def chosen(settings: Settings) -> Resolved:
     return source
 
 
-def strongest(settings: Settings, ways: Iterable[str]) -> Resolved | None:
+def highest_priority(settings: Settings, ways: Iterable[str]) -> Resolved | None:
     """Return which of the alternative settings `ways` has the highest priority; None if none is set.
 
     A tie raises InvalidInput. The exception is a literal password that is not a flag: it gives way to a

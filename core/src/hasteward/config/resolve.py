@@ -10,9 +10,9 @@ from itertools import chain
 from hasteward.config.file import ConfigFile, read, require_in_file
 from hasteward.config.setting import Kind, Setting, Value
 from hasteward.config.values import from_text, from_toml
-from hasteward.domain.command_secrets import masked_text, masked_words
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.hosts.command_secrets import masked_text, masked_words
+from hasteward.domain.text import without_passwords
 
 #: printed instead of a secret
 HIDDEN = "***"

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.saved import NotText, text_of
+from hasteward.domain.text import NotText, text_of
 from hasteward.kit.small_file import read_small
 
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")

@@ -8,9 +8,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from hasteward.domain.manifest import Manifest
     from hasteward.domain.option import Value
-    from hasteward.domain.selection import Selection
+    from hasteward.domain.snapshots.manifest import Manifest
+    from hasteward.domain.snapshots.selection import Selection
 
 
 class Capability(StrEnum):
@@ -108,7 +108,7 @@ class DumpLayout:
 
     def tag(self, selected: Selection) -> str:
         """Return the `selection` tag of a backup: this layout's selection combined with `selected`."""
-        from hasteward.domain.tags import selection_tag
+        from hasteward.domain.snapshots.tags import selection_tag
 
         return selection_tag(self.selection + selected.included, self.excluded + selected.excluded)
 

@@ -10,7 +10,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Diagnosis, Severity
 
 
-class Verdict(StrEnum):
+class CheckStatus(StrEnum):
     """The result of a check. Only `PROBLEM` changes the exit status of ``doctor``."""
 
     OK = "ok"
@@ -32,17 +32,17 @@ class Check:
 
     id: str
     what: str
-    verdict: Verdict = Verdict.OK
+    verdict: CheckStatus = CheckStatus.OK
     remedy: str = ""
 
     @classmethod
     def diagnosed(cls, name: str, found: Diagnosis) -> Self:
         """Turn a diagnosis of triage into a check: a problem if it is critical, otherwise a warning."""
-        verdict = Verdict.PROBLEM if found.severity is Severity.CRITICAL else Verdict.WARNING
+        verdict = CheckStatus.PROBLEM if found.severity is Severity.CRITICAL else CheckStatus.WARNING
         return cls(name, "; ".join((found.summary, *found.evidence)), verdict, found.remedy)
 
     @classmethod
     def failed(cls, name: str, error: HastewardError) -> Self:
         """Return the result of a check that raised `error`: skipped if a retry may help, else a problem."""
-        verdict = Verdict.SKIPPED if error.retryable else Verdict.PROBLEM
+        verdict = CheckStatus.SKIPPED if error.retryable else CheckStatus.PROBLEM
         return cls(name, error.message, verdict, error.hint)

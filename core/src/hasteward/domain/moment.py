@@ -6,7 +6,7 @@ import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.zone import named
+from hasteward.domain.zone import zone_by_name
 
 _SPAN = r"(\d+) ?(s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) ?"
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
@@ -43,7 +43,7 @@ def parse_moment(text: str, now: datetime, zone: tzinfo | None, flag: str) -> da
     moment = meanings[0]
     if moment > now:
         raise InvalidInput(
-            f"{flag}: {shown(moment)} is in the future",
+            f"{flag}: {format_moment(moment)} is in the future",
             hint="add the day or the zone: 'yesterday 23:50', '14:31 Europe/Berlin'",
             code="time.future",
         )
@@ -105,7 +105,7 @@ def _parse_zone(name: str) -> tzinfo | None:
     if re.fullmatch(r"[+-]\d\d(:?[0-5]\d)?", name):
         return time.fromisoformat(f"00:00{name}").tzinfo
     if "/" in name:
-        return named(name) or named(name.title())
+        return zone_by_name(name) or zone_by_name(name.title())
     return None
 
 
@@ -119,7 +119,7 @@ def _with_fixed_offset(moment: datetime, zone: tzinfo | None) -> datetime:
     return moment.astimezone(timezone(offset) if offset else UTC)
 
 
-def shown(moment: datetime) -> str:
+def format_moment(moment: datetime) -> str:
     """Format a moment as ``2026-12-29 14:31:00+01:00 (2026-12-29 13:31:00 UTC)``.
 
     Either part is valid input again. A moment in UTC is shown only once.

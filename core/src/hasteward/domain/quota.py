@@ -17,7 +17,7 @@ _FACTORS = _DECIMAL_FACTORS | _BINARY_FACTORS
 _EXCEEDED = re.compile(r"exceeded quota: [^,]+, requested: (\S+), used: (\S+), limited: (\S+)")
 
 
-def amount(quantity: object) -> Decimal:
+def parse_quantity(quantity: object) -> Decimal:
     """Parse a Kubernetes quantity such as ``250m`` or ``1.5Gi``. Raises ValueError if it is invalid."""
     match = _QUANTITY.fullmatch(str(quantity))
     if match is None:
@@ -34,7 +34,7 @@ def side_and_resource(key: str) -> tuple[str, str]:
     return (side, resource) if side in {"requests", "limits"} else ("requests", key)
 
 
-def usage(spec: Mapping[str, Any], key: str) -> Decimal:
+def pod_usage(spec: Mapping[str, Any], key: str) -> Decimal:
     """Return how much of a quota's `key`, such as ``limits.cpu``, a pod with this spec uses.
 
     Containers and sidecars run together, so they are added up. Init containers run one at a time, so only
@@ -55,7 +55,7 @@ def _container_usage(container: Mapping[str, Any], key: str) -> Decimal:
     resources = container.get("resources") or {}
     limits = resources.get("limits") or {}
     stated = resources.get(side) or {}
-    return amount(stated.get(resource, limits.get(resource, 0)))
+    return parse_quantity(stated.get(resource, limits.get(resource, 0)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +69,12 @@ class Shortage:
 
     def ends_without(self, specs: Iterable[Mapping[str, Any]]) -> bool:
         """Return whether the new object fits into the quota once the pods with these specs are gone."""
-        freed = sum((usage(spec, self.key) for spec in specs), Decimal())
+        freed = sum((pod_usage(spec, self.key) for spec in specs), Decimal())
         # if they use more than the quota has counted, it has a scope that leaves them out
         return freed <= self.used and self.used - freed + self.requested <= self.limited
 
 
-def shortages(message: str) -> tuple[Shortage, ...]:
+def parse_shortages(message: str) -> tuple[Shortage, ...]:
     """Parse the exceeded quota keys from an error of the API server. Return () for any other error.
 
     Sample: ``exceeded quota: q, requested: limits.cpu=1, used: limits.cpu=4, limited: limits.cpu=4``
@@ -94,5 +94,5 @@ def _parse_amounts(text: str) -> dict[str, Decimal]:
     amounts = {}
     for pair in text.split(","):
         key, _, quantity = pair.partition("=")
-        amounts[key] = amount(quantity)
+        amounts[key] = parse_quantity(quantity)
     return amounts

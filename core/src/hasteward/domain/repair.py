@@ -198,7 +198,7 @@ class Record:
         return replace(self, entries=tuple(entries))
 
 
-def words(
+def describe_repair(
     title: str, repair: RepairPlan, *, before: tuple[Step, ...] = (), after: tuple[Step, ...] = ()
 ) -> Plan:
     """Describe a repair as the `Plan` that the user reads and confirms.

@@ -10,7 +10,7 @@ import functools
 from datetime import UTC, datetime, tzinfo
 
 
-def named(name: str) -> tzinfo | None:
+def zone_by_name(name: str) -> tzinfo | None:
     """Return the zone with this name in the time zone database; None if there is none."""
     if not name:
         return None
@@ -40,6 +40,6 @@ def from_tag(tag: str) -> tzinfo:
     """
     offset, _, name = tag.removesuffix("]").partition("[")
     try:
-        return named(name) or datetime.strptime(offset, "%z").tzinfo or UTC
+        return zone_by_name(name) or datetime.strptime(offset, "%z").tzinfo or UTC
     except ValueError:
         return UTC

@@ -12,18 +12,18 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from datetime import datetime
 
+    from hasteward.domain.backups.contents import Contents
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
-    from hasteward.domain.container import Container, ContainerUse
-    from hasteward.domain.contents import Contents
-    from hasteward.domain.identity import Identity
-    from hasteward.domain.kept import KeptData
-    from hasteward.domain.manifest import Manifest
+    from hasteward.domain.hosts.container import Container, ContainerUse
     from hasteward.domain.option import Value
     from hasteward.domain.reading import Reading
     from hasteward.domain.repair import RepairPlan, Target
     from hasteward.domain.report import TriageReport
+    from hasteward.domain.restore.kept_data import KeptData
+    from hasteward.domain.snapshots.identity import Identity
+    from hasteward.domain.snapshots.manifest import Manifest
     from hasteward.ports.comparison import CompareOptions, RowComparison
     from hasteward.ports.context import (
         Captures,

@@ -20,9 +20,9 @@ if TYPE_CHECKING:
         NamedRepository,
         Promises,
     )
+    from hasteward.domain.backups.retention_policy import ConfiguredRetention
     from hasteward.domain.events import PhaseStarted
     from hasteward.domain.option import OptionSpec, Value
-    from hasteward.domain.retention_policy import ConfiguredRetention
     from hasteward.domain.run import RunInfo, RunOutcome, RunPart
     from hasteward.ports.discovery import FoundCluster, NamedCluster
     from hasteward.ports.kubernetes import Kubernetes

@@ -10,14 +10,14 @@ from typing import Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import Event
-from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.share import ServerShare
-from hasteward.domain.skipped import SkippedObject
+from hasteward.domain.restore.server_share import ServerShare
+from hasteward.domain.restore.skipped_objects import SkippedObject
+from hasteward.domain.snapshots.manifest import Manifest, Section
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
 

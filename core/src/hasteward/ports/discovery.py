@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.option import Value
 from hasteward.ports.kubernetes import Json, Resource
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 
-from hasteward.domain.inventory import DumpObject
+from hasteward.domain.backups.inventory import DumpObject
 from hasteward.ports.context import DumpProof, DumpSink, RestoreOutcome, RestoreSource
 
 

@@ -7,8 +7,8 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from hasteward.domain.command_secrets import masked_words
 from hasteward.domain.errors import DependencyError
+from hasteward.domain.hosts.command_secrets import masked_words
 from hasteward.ports.kubernetes import ExecStream, PodRef
 
 

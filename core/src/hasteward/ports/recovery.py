@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Protocol
 
 from hasteward.domain.plan import Plan
-from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, RestoreOptions, RestoreSource
 from hasteward.ports.drill import DrillOptions
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, Protocol
 
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,9 +10,9 @@ from typing import Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
-from hasteward.domain.restic import ResticOptions
-from hasteward.domain.saved import without_passwords
-from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.text import without_passwords
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 

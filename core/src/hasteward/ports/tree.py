@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple, Protocol, runtime_checkable
 
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward.ports.context import RestoreSource
 from hasteward.ports.repository import Saved
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from hasteward.domain.gaps import BackupGap, digest
-from hasteward.domain.retention_policy import Policy
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.gaps import BackupGap, digest
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind, utc_minute
 
 #: the code of the gap that is opened when all backups of a cluster have gone from a repository

@@ -1,4 +1,5 @@
-"""The facts that can be known about a cluster or a repository. `hasteward.scheduling.verdict` assesses them.
+"""The facts that can be known about a cluster or a repository. `hasteward.scheduling.attention` assesses
+them.
 
 In all facts, `flags` are the command-line options that select the cluster or repository, `next` is the whole
 command to suggest to the user, and `repository` is the repository's display name.
@@ -10,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.scheduling.promise import PATIENCE, Promise, PromiseRecord
 
 
@@ -93,7 +94,7 @@ class Damaged:
 
 @dataclass(frozen=True, slots=True)
 class NearlyFull:
-    """A repository that is about to be full. `text` comes from `domain.space.shortage`."""
+    """A repository that is about to be full. `text` comes from `domain.backups.space.shortage`."""
 
     repository: str
     text: str

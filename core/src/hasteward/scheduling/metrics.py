@@ -12,10 +12,10 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.context import Clock
+from hasteward.scheduling.attention import Reason, breaks_promise, promise_of
 from hasteward.scheduling.metric_families import ATTENTION, FAMILIES, PREFIX, MetricType
 from hasteward.scheduling.promise import Breach
 from hasteward.scheduling.tasks import Subject, TaskKind
-from hasteward.scheduling.verdict import Reason, breaks_promise, promise_of
 
 _SUCCESS = "success"
 _FAILURE = "failure"

@@ -1,7 +1,7 @@
 """Promises: the recurring tasks that a schedule commits to, and whether they are done in time.
 
 A promise is judged by its outcome alone: it is broken if a run was due and none has succeeded in time. That
-way even a cause that nobody has foreseen is reported. The operator and `get status` both use `judge`.
+way even a cause that nobody has foreseen is reported. The operator and `get status` both use `find_breach`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from typing import NamedTuple
 
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.units import duration
 from hasteward.scheduling.renamed_fields import keep_old_field_names
 
@@ -50,9 +50,9 @@ class TaskKind(StrEnum):
 
 
 #: the kinds that are promised for a repository, not for a cluster
-UPKEEP = (TaskKind.PRUNE, TaskKind.CHECK)
+MAINTENANCE_KINDS = (TaskKind.PRUNE, TaskKind.CHECK)
 #: the kinds that put backups into a repository
-WRITES = (TaskKind.BACKUP, TaskKind.COPY)
+WRITING_KINDS = (TaskKind.BACKUP, TaskKind.COPY)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -177,7 +177,7 @@ class _Delay(NamedTuple):
     text: str
 
 
-def judge(promise: Promise, record: PromiseRecord, now: datetime) -> Breach | None:
+def find_breach(promise: Promise, record: PromiseRecord, now: datetime) -> Breach | None:
     """Return the breach if a run was due and has missed its deadline, otherwise None."""
     if record.due is None:
         return None

@@ -96,7 +96,7 @@ class Task:
 class Outcome:
     """How a task has ended. `status` is None if it is not known, for example because the pod was killed.
 
-    `error`, `message` and `hint` are those of the error. `facts` come from `hasteward.app.summary`.
+    `error`, `message` and `hint` are those of the error. `facts` come from `hasteward.app.output.summary`.
     `published` is set after `Runner.mark_published` was called, by any replica.
     """
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.testing.faults import no_fault
 

@@ -9,24 +9,24 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.manifest import Manifest
 from hasteward.domain.option import Value
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import TriageReport
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, data_path
-from hasteward.kit.helperpod import is_helper
-from hasteward.kit.journal import journal_name
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup, save
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, data_path
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.kit.kubernetes.helper_pods import is_helper
+from hasteward.kit.repair.journal import journal_name
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup, save_proven
+from hasteward.pipelines.repair.offline_triage import triage
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.pipelines.repair.stopped import triage
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
-from hasteward.pipelines.undo import undo
-from hasteward.pipelines.verdict import VerifyResult
-from hasteward.pipelines.verify import VerifyParameters, verify
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.undo.run import undo
+from hasteward.pipelines.verify.run import VerifyParameters, verify
+from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, DumpProof, DumpSink, EngineContext, RestoreOptions, Run
 from hasteward.ports.drill import DrillOptions
@@ -164,7 +164,7 @@ class World:
 
         tags = replace(snapshot.tags, engine=other.engine, namespace=other.namespace, cluster=other.name)
         path = data_path(other, snapshot.path.rpartition("/")[2])
-        save(context, self.repository, path, replace(tags, run=context.run.id, identity=""), produce)
+        save_proven(context, self.repository, path, replace(tags, run=context.run.id, identity=""), produce)
 
     def manifest(self) -> Manifest:
         """Return the manifest of the newest backup."""
@@ -205,7 +205,7 @@ class World:
 
     def proven(self) -> list[SnapshotEntry]:
         """Return the snapshots that are proven to be complete, newest first."""
-        return [entry for entry in backups(self.repository, SnapshotFilter()) if entry.proven]
+        return [entry for entry in list_backups(self.repository, SnapshotFilter()) if entry.proven]
 
     def essence(self) -> Picture:
         """Return the state that an unsuccessful run must leave as it was.

@@ -200,17 +200,17 @@ class CnpgEngine(EngineSpec):
         """Plan the repair of each target, or the promotion of one."""
         from hasteward import Remediation
         from hasteward_cnpg.collect.repair_inputs import (
-            check_may_claim,
+            check_may_create_pvc,
             check_may_replace,
             read_repair_inputs,
         )
         from hasteward_cnpg.collect.timelines import next_timeline
         from hasteward_cnpg.evidence import Evidence
-        from hasteward_cnpg.plan.acts import Kind as ActKind
-        from hasteward_cnpg.plan.held import without_pause
+        from hasteward_cnpg.plan.acts import StepKind
+        from hasteward_cnpg.plan.pause_takeover import without_pause
         from hasteward_cnpg.plan.promote import promotion_plan
         from hasteward_cnpg.plan.repair import repair_plan
-        from hasteward_cnpg.plan.space import SpaceKind
+        from hasteward_cnpg.plan.space import SpaceStepKind
 
         evidence = without_pause(cluster, report.evidence_as(Evidence), targets[0])
         inputs = read_repair_inputs(context, cluster, evidence)
@@ -222,9 +222,9 @@ class CnpgEngine(EngineSpec):
         kinds: set[str] = set()
         for treatment in plan.treatments:
             kinds.update(act.kind for act in treatment.acts)
-        if SpaceKind.CLAIM in kinds:
-            check_may_claim(context, cluster)
-        if ActKind.REPLACE in kinds:
+        if SpaceStepKind.CLAIM in kinds:
+            check_may_create_pvc(context, cluster)
+        if StepKind.REPLACE in kinds:
             check_may_replace(context, cluster)
         return plan
 

@@ -55,8 +55,8 @@ class LineInventory:
 
     def _text(self, data: bytes) -> bytes:
         """Add the whole lines to the digest of the current object, and return the incomplete last line."""
-        lines, rest = whole(data)
-        self._thing.digest += added(lines)
+        lines, rest = split_whole_lines(data)
+        self._thing.digest += lines_digest(lines)
         return rest
 
 
@@ -65,18 +65,18 @@ def ignored(_data: bytes) -> bytes:
     return b""
 
 
-def whole(data: bytes) -> tuple[bytes, bytes]:
+def split_whole_lines(data: bytes) -> tuple[bytes, bytes]:
     """Split into whole lines and the incomplete last one."""
     end = data.rfind(b"\n") + 1
     return data[:end], data[end:]
 
 
-def added(lines: bytes) -> int:
+def lines_digest(lines: bytes) -> int:
     """Return the sum of the lines' hashes, which does not depend on their order. Empty lines add nothing."""
     return sum(map(hash, lines.split(b"\n")))
 
 
-def heading(lines: bytes, title: Callable[[bytes], str]) -> tuple[int, int]:
+def find_heading(lines: bytes, title: Callable[[bytes], str]) -> tuple[int, int]:
     """Find the first comment line (``-- TEXT``) for which `title` returns a name.
 
     Return the start and end offsets of its TEXT, or (-1, -1) if there is none.

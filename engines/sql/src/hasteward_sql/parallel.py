@@ -174,7 +174,9 @@ def _numbers(text: str) -> dict[str, list[int]]:
     return numbers
 
 
-def sessions(asked: int, machine: Machine, *, connections: int, busy: bool, sort_bytes: int) -> int:
+def choose_session_count(
+    asked: int, machine: Machine, *, connections: int, busy: bool, sort_bytes: int
+) -> int:
     """Return how many sessions a restore uses: as `asked`, or if that is 0, as cores and memory allow.
 
     `connections` is the number of free connections; one is reserved for ending the sessions. The server is

@@ -111,7 +111,7 @@ class StandaloneDatabaseSpec(BaseModel):
         }
 
 
-def read(body: dict[str, Any]) -> StandaloneDatabaseSpec:
+def parse_spec(body: dict[str, Any]) -> StandaloneDatabaseSpec:
     """Parse the spec of an API object. Raise InvalidInput with every invalid field."""
     name = body.get("metadata", {}).get("name", "")
     try:

@@ -79,7 +79,7 @@ _NO_OPERATOR = (
 
 def _new_host_restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str, Value]]:
     """Return the options of each restore that brings a cluster back on a newly installed host."""
-    from hasteward_standalone.collect.new_host import restores
+    from hasteward_standalone.collect.files.new_host import restores
 
     return restores(settings, manifest)
 
@@ -136,14 +136,14 @@ class StandaloneEngine(EngineSpec):
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
         """List the databases that StandaloneDatabase objects declare."""
-        from hasteward_standalone.collect.clusters import discover
+        from hasteward_standalone.collect.discovery.kubernetes import discover
 
         return discover(context, namespace)
 
     @hookimpl
     def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
         """List the database servers of this machine, followed by one cluster for each of `directories`."""
-        from hasteward_standalone.collect.survey import survey
+        from hasteward_standalone.collect.discovery.local_servers import survey
 
         return survey(directories)
 
@@ -159,7 +159,7 @@ class StandaloneEngine(EngineSpec):
         """Return why jobs are skipped here, or None: with ``primary_only``, a standby runs no jobs."""
         if not context.options.get("primary_only"):
             return None
-        from hasteward_standalone.collect.primary import standby_reason
+        from hasteward_standalone.collect.connection.primary import standby_reason
 
         return standby_reason(context, cluster)
 
@@ -232,7 +232,7 @@ class StandaloneEngine(EngineSpec):
         elif LAYOUTS[DbType.MONGO].reads(source.manifest.format):
             from hasteward_standalone.collect.mongo.contents import contents
         elif LAYOUTS[DbType.FILES].reads(source.manifest.format):
-            from hasteward_standalone.collect.contents import contents
+            from hasteward_standalone.collect.files.contents import contents
         else:
             return None
         return contents(source, place, recursive=recursive)
@@ -268,7 +268,7 @@ class StandaloneEngine(EngineSpec):
             return export_mongo(source, sink, options)
         if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
             return False
-        from hasteward_standalone.dump.export import export
+        from hasteward_standalone.dump.files.export import export
 
         export(source, sink, layout(context.options).selection)
         return True
@@ -285,9 +285,9 @@ class StandaloneEngine(EngineSpec):
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """Swap back the data that a restore replaced and kept."""
-        from hasteward_standalone.restore.undo import keeper_of
+        from hasteward_standalone.restore.undo import kept_data_operations
 
-        return keeper_of(context, cluster).put_back(run)
+        return kept_data_operations(context, cluster).put_back(run)
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
@@ -301,9 +301,9 @@ class StandaloneEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
     ) -> Mapping[str, str]:
         """Return the names of the `chosen` kept data that is still in use, each with the reason."""
-        from hasteward_standalone.restore.undo import keeper_of
+        from hasteward_standalone.restore.undo import kept_data_operations
 
-        return keeper_of(context, cluster).in_use(chosen)
+        return kept_data_operations(context, cluster).in_use(chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:

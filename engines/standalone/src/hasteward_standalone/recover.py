@@ -15,10 +15,10 @@ from hasteward import (
     RecoveryWindow,
     Refused,
 )
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.primary import find_server
-from hasteward_standalone.collect.servers import mysql_server
-from hasteward_standalone.facts import WITHOUT_LOGS, Choice, check_superuser, choice
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.connection.primary import find_server
+from hasteward_standalone.collect.connection.servers import mysql_server
+from hasteward_standalone.facts import WITHOUT_RECOVERY, StandaloneSettings, check_superuser, parse_settings
 from hasteward_standalone.resources import DbType
 
 
@@ -36,13 +36,13 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
 
     if options.keep and context.via is None:
         raise InvalidInput("--keep-server needs a host (--via)", hint="omit it", code="option.not_offered")
-    where = place(context, cluster, wanted)
+    where = find_place(context, cluster, wanted)
     return recovery.recover(context, cluster, mysql_server(context, cluster, wanted, where), options)
 
 
 def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> RecoveryWindow | None:
     """Return the period to which the server can be recovered; None for directories and MongoDB."""
-    if choice(context.options).db_type in WITHOUT_LOGS:
+    if parse_settings(context.options).db_type in WITHOUT_RECOVERY:
         return None
     wanted = _recoverable_settings(context, by_change=False)
     if wanted.db_type is DbType.POSTGRES:
@@ -51,7 +51,7 @@ def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
         return pgbackrest.window(context, find_server(context, cluster, wanted))
     from hasteward_sql.mysql import recovery
 
-    where = place(context, cluster, wanted)
+    where = find_place(context, cluster, wanted)
     return recovery.window(context, cluster, mysql_server(context, cluster, wanted, where), options)
 
 
@@ -62,18 +62,18 @@ def changes(
     wanted = _recoverable_settings(context, by_change=True)
     from hasteward_sql.mysql import recovery
 
-    server = mysql_server(context, cluster, wanted, place(context, cluster, wanted))
+    server = mysql_server(context, cluster, wanted, find_place(context, cluster, wanted))
     return recovery.changes(context, server, since, rows)
 
 
-def _recoverable_settings(context: EngineContext, *, by_change: bool) -> Choice:
+def _recoverable_settings(context: EngineContext, *, by_change: bool) -> StandaloneSettings:
     """Return the engine's options, or raise if this setup has no point-in-time recovery.
 
     `by_change` means that the caller works with logged changes instead of a time, which needs MySQL or
     MariaDB.
     """
-    wanted = choice(context.options)
-    if wanted.db_type in WITHOUT_LOGS:
+    wanted = parse_settings(context.options)
+    if wanted.db_type in WITHOUT_RECOVERY:
         raise InvalidInput(
             f"--db-type {wanted.db_type} has no point-in-time recovery; only its backups can be restored",
             hint="hasteward get backups",

@@ -77,7 +77,7 @@ def kind_of(options: Mapping[str, Value], stored_format: str) -> str:
     return " or ".join(kind for key, kind in _DISPLAY_NAMES.items() if LAYOUTS[key].reads(stored_format))
 
 
-def folder(path: str) -> str:
+def folder_name(path: str) -> str:
     """Return the canonical name of a directory: its path without a trailing slash."""
     return path.rstrip("/") or path
 
@@ -103,7 +103,7 @@ def options_of(stored: DumpLayout) -> dict[str, Value]:
 def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
     """Return the paths in the list option `name`, without trailing slashes."""
     given = options.get(name)
-    return tuple(map(folder, given)) if isinstance(given, tuple | list) else ()
+    return tuple(map(folder_name, given)) if isinstance(given, tuple | list) else ()
 
 
 def is_local(options: Mapping[str, Value]) -> bool:
@@ -122,11 +122,11 @@ def saved_folders(manifest: Manifest) -> tuple[str, ...]:
     """Return the paths of the directories in a backup."""
     if manifest.tree:
         return tuple(manifest.catalog["folders"])
-    return tuple(folder(section.name) for section in manifest.sections if section.kind == "files")
+    return tuple(folder_name(section.name) for section in manifest.sections if section.kind == "files")
 
 
 #: the default of ``--db-user``
-USERS = {
+DEFAULT_USERS = {
     DbType.POSTGRES: "postgres",
     DbType.MYSQL: "root",
     DbType.MARIADB: "root",

@@ -27,7 +27,7 @@ from hasteward_vault.analyse import (
     raft_of,
     status_of,
 )
-from hasteward_vault.analyse.verdict import claims_to_lead
+from hasteward_vault.analyse.leadership import claims_to_lead
 from hasteward_vault.evidence import Evidence, MemberEvidence
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 

@@ -42,7 +42,7 @@ from hasteward_vault.collect import read_set
 from hasteward_vault.facts import bolt
 from hasteward_vault.facts.entries import RaftInventory, encoded
 from hasteward_vault.facts.shell import PATIENT
-from hasteward_vault.restore import as_taken
+from hasteward_vault.restore import snapshot_stream
 
 #: $1 is the server's folder. `up` waits until ``status`` exits with its argument: 0 unsealed, 2 sealed.
 _TOOLS = r"""
@@ -146,7 +146,12 @@ class VaultScratch:
         argv = ["sh", "-c", _RESTORE, "sh", self.quarters.folder]
         what = "restoring the snapshot"
         upload(
-            self.context, self.quarters.place, argv, as_taken(source), what=what, algorithm=Algorithm.SHA256
+            self.context,
+            self.quarters.place,
+            argv,
+            snapshot_stream(source),
+            what=what,
+            algorithm=Algorithm.SHA256,
         )
         return RestoreOutcome(("all entries",))
 

@@ -79,7 +79,7 @@ class Peer:
 
 
 @dataclass(frozen=True, slots=True)
-class Watched:
+class AutopilotPeer:
     """A peer in the leader's autopilot state. `contact` is the seconds since the last contact."""
 
     id: str
@@ -125,11 +125,11 @@ class Raft:
     """The Raft configuration and autopilot state of a server that claims to lead. Needs a token."""
 
     peers: tuple[Peer, ...]
-    watched: Reading[tuple[Watched, ...]]
+    watched: Reading[tuple[AutopilotPeer, ...]]
     key_term: Reading[int]
     token: Reading[Lifetime] = NO_LIFETIME
 
-    def watch(self, peer: str) -> Watched | None:
+    def watch(self, peer: str) -> AutopilotPeer | None:
         """Return the autopilot state of the peer with this id, or None if it is not known."""
         if not isinstance(self.watched, Known):
             return None

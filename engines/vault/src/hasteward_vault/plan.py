@@ -97,7 +97,7 @@ def restore_plan(cluster: ClusterRef, facts: RestoreFacts) -> Plan:
 # --- repair -----------------------------------------------------------------------------------------------
 
 
-class Kind(StrEnum):
+class StepKind(StrEnum):
     """The steps of this engine; `heal` has their handlers."""
 
     CAPTURE = "capture"
@@ -167,15 +167,17 @@ def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis,
         f"delete pod {name}; its StatefulSet recreates it, and it bootstraps the cluster from its own data"
     )
     acts += [
-        Act("alone", Kind.ALONE, name, write, Reversal.REVERSIBLE, {"data": folder, "peers": peers_json}),
-        Act("start-alone", Kind.START_ALONE, name, restart, _FORWARD),
-        Act("lead", Kind.LEAD, name, f"wait until {name} leads; it has to be unsealed", Reversal.READ_ONLY),
+        Act("alone", StepKind.ALONE, name, write, Reversal.REVERSIBLE, {"data": folder, "peers": peers_json}),
+        Act("start-alone", StepKind.START_ALONE, name, restart, _FORWARD),
+        Act(
+            "lead", StepKind.LEAD, name, f"wait until {name} leads; it has to be unsealed", Reversal.READ_ONLY
+        ),
     ]
     for other in evidence.members:
         status = status_of(other)
         if status is not None and not status.initialized:
             text = f"wait until {other.name}, which is empty, has joined; it has to be unsealed"
-            acts.append(Act(f"follow-{other.name}", Kind.FOLLOW, other.name, text, Reversal.READ_ONLY))
+            acts.append(Act(f"follow-{other.name}", StepKind.FOLLOW, other.name, text, Reversal.READ_ONLY))
     pod_uid = member.pod.value.uid if isinstance(member.pod, Known) else ""
     preconditions = {"pod": pod_uid, "term": str(survivor.log.term), "index": str(survivor.log.index)}
     return Treatment(target, tuple(acts), preconditions)
@@ -195,7 +197,13 @@ def _plan_member_repair(
     preconditions["follows"] = "yes" if name in analysis.following else "no"
     if not target.remediation.overwrites:
         acts = [
-            Act("restart", Kind.RESTART, name, f"delete pod {name}; its StatefulSet recreates it", _FORWARD),
+            Act(
+                "restart",
+                StepKind.RESTART,
+                name,
+                f"delete pod {name}; its StatefulSet recreates it",
+                _FORWARD,
+            ),
             _rejoin_step(name),
         ]
         return Treatment(target, tuple(acts), preconditions)
@@ -216,7 +224,7 @@ def _plan_member_repair(
         )
     claim = f"{evidence.stateful_set.claim}-{name}"
     text = f"delete claim {claim} and pod {name}; its StatefulSet recreates both, empty"
-    acts += [Act("wipe", Kind.WIPE, name, text, _FORWARD, {"claim": claim}), _rejoin_step(name)]
+    acts += [Act("wipe", StepKind.WIPE, name, text, _FORWARD, {"claim": claim}), _rejoin_step(name)]
     return Treatment(target, tuple(acts), preconditions)
 
 
@@ -226,17 +234,17 @@ _FORWARD = Reversal.FORWARD_ONLY
 def _capture_step(name: str, state: str, folder: str) -> Act:
     """Build the step that captures the data `folder` of member `name`; `state` is shown in the plan."""
     text = f"capture the Raft data of {name} ({state}) and verify it"
-    return Act(f"capture-{name}", Kind.CAPTURE, name, text, Reversal.READ_ONLY, {"data": folder})
+    return Act(f"capture-{name}", StepKind.CAPTURE, name, text, Reversal.READ_ONLY, {"data": folder})
 
 
 def _remove_peer_step(peer: str, member: str) -> Act:
     text = f"remove peer {peer} from the Raft configuration"
-    return Act("remove-peer", Kind.REMOVE_PEER, member, text, _FORWARD, {"peer": peer})
+    return Act("remove-peer", StepKind.REMOVE_PEER, member, text, _FORWARD, {"peer": peer})
 
 
 def _rejoin_step(name: str) -> Act:
     text = f"wait until {name} has joined (retry_join) and follows; it has to be unsealed"
-    return Act("rejoin", Kind.REJOIN, name, text, Reversal.READ_ONLY)
+    return Act("rejoin", StepKind.REJOIN, name, text, Reversal.READ_ONLY)
 
 
 def check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
@@ -274,10 +282,10 @@ def _repair_notes(treatments: list[Treatment]) -> tuple[str, ...]:
         for act in treatment.acts:
             kinds.add(act.kind)
             # Only a bootstrap captures members other than its target, and it drops them as peers.
-            if act.kind == Kind.CAPTURE and act.member != treatment.target.member:
+            if act.kind == StepKind.CAPTURE and act.member != treatment.target.member:
                 former_peers.append(act.member)
     notes = []
-    if kinds & {Kind.REJOIN, Kind.LEAD}:
+    if kinds & {StepKind.REJOIN, StepKind.LEAD}:
         notes.append("a restarted server is sealed; unseal it, unless auto-unseal is set up")
     if former_peers:
         notes.append(f"no longer peers afterwards; the next repair reseeds them: {', '.join(former_peers)}")

@@ -174,14 +174,14 @@ class VaultEngine(EngineSpec):
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
         """List the snapshots of replaced data that restores have kept on the members' volumes."""
-        from hasteward_vault.restore.kept import find_kept
+        from hasteward_vault.restore.kept_data import find_kept
 
         return tuple(find_kept(context, cluster))
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Delete the chosen snapshots of replaced data from the members' volumes."""
-        from hasteward_vault.restore.kept import discard
+        from hasteward_vault.restore.kept_data import discard
 
         discard(context, cluster, chosen)
 

@@ -70,9 +70,9 @@ class VictoriaMetricsEngine(EngineSpec):
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
         """Check that the programs of a backup are installed."""
         from hasteward_victoriametrics.collect.clusters import place_of
-        from hasteward_victoriametrics.collect.programs import installed
+        from hasteward_victoriametrics.collect.programs import check_installed
 
-        return (installed(context, place_of(context, cluster, "vmbackup"), "vmbackup"),)
+        return (check_installed(context, place_of(context, cluster, "vmbackup"), "vmbackup"),)
 
     @hookimpl
     def native(self, context: EngineContext, cluster: ClusterRef) -> NativeOutcome:

@@ -14,7 +14,7 @@ import pytest
 from exec_server import Kubelet
 
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.kit.streaming import capture, download, upload
+from hasteward.kit.processes.streaming import capture, download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm

@@ -12,7 +12,7 @@ import pytest
 
 from hasteward.adapters.restic.environment import child_environment
 from hasteward.adapters.restic.failures import Redactor, ResticExit, failure, stalled
-from hasteward.adapters.restic.known import KnownRepositories
+from hasteward.adapters.restic.known_repositories import KnownRepositories
 from hasteward.adapters.restic.password import Password, from_file
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository

@@ -17,7 +17,7 @@ import pytest
 
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
@@ -27,7 +27,7 @@ from datetime import datetime, UTC
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 program, version, location, cache, size = sys.argv[1:]
 repository = ResticRepository(

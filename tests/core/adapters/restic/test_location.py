@@ -9,7 +9,7 @@ import pytest
 
 from hasteward.adapters.restic.environment import child_environment
 from hasteward.adapters.restic.failures import Redactor, ResticExit, failure
-from hasteward.adapters.restic.known import KnownRepositories, default_state_file
+from hasteward.adapters.restic.known_repositories import KnownRepositories, default_state_file
 from hasteward.adapters.restic.location import local_path, redact_location, require_mount
 from hasteward.adapters.restic.password import Password
 from hasteward.domain.errors import DependencyError, InvalidInput, PermissionDenied, Refused, RunFailed

@@ -15,8 +15,8 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.builtin.operator.policies.models import Restic
 from hasteward.domain.errors import HastewardError, RunFailed
-from hasteward.domain.restic import ResticOptions
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 
 def test_restic_receives_an_option_as_it_was_written(repository: ResticRepository) -> None:

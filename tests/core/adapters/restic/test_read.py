@@ -12,7 +12,7 @@ import pytest
 
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import RunFailed
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

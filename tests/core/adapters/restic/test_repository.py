@@ -17,7 +17,7 @@ from hasteward.domain.errors import (
     RunFailed,
     WrongPassword,
 )
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

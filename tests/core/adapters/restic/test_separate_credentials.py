@@ -14,7 +14,7 @@ import pytest
 from fault_sweep.rest_server import Backend
 from stores import EVERYTHING, needs, rest_server, s3_server
 
-from hasteward.adapters.restic.pair import RCLONE, reading_from, require_apart
+from hasteward.adapters.restic.pair import RCLONE, reading_from, require_separate_credentials
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.restic.program import ResticProgram
@@ -22,7 +22,7 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import InitRequest, PasswordText, RepositoryRequest, run
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = pytest.mark.wide
 
@@ -217,12 +217,12 @@ def test_two_remotes_of_rclone_do_not_disturb_each_other() -> None:
 )
 def test_the_environments_credentials_are_shown_to_one_server_only(one: str, other: str, apart: bool) -> None:
     ours = {"AWS_ACCESS_KEY_ID": "k", "RESTIC_REST_PASSWORD": "p", "B2_ACCOUNT_ID": "b"}
-    require_apart(one, other, {"HOME": "/home/me"})
+    require_separate_credentials(one, other, {"HOME": "/home/me"})
     if apart:
-        require_apart(one, other, ours)
+        require_separate_credentials(one, other, ours)
         return
     with pytest.raises(InvalidInput, match="only one set of credentials"):
-        require_apart(one, other, ours)
+        require_separate_credentials(one, other, ours)
 
 
 def test_a_password_that_restic_could_not_read_beside_another_is_refused() -> None:

@@ -12,8 +12,8 @@ import pytest
 from fault_sweep.rest_server import Backend
 
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.restic import ResticOptions
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
 

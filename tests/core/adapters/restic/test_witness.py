@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from real_restic import PASSWORD, TAGS
 
-from hasteward.adapters.restic.known import KnownRepositories
+from hasteward.adapters.restic.known_repositories import KnownRepositories
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository

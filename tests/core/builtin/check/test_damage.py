@@ -3,8 +3,8 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from hasteward.builtin.check.damage import DamagedBackup, DamagedPart, by_cluster, damaged
-from hasteward.domain.snapshot import Snapshot, SnapshotTags, manifest_path
+from hasteward.builtin.check.damage import DamagedBackup, DamagedPart, by_cluster, find_damaged_backups
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, manifest_path
 
 FIRST = datetime(2026, 1, 2, tzinfo=UTC)
 
@@ -26,14 +26,14 @@ def _lacks(found: list[DamagedBackup]) -> list[tuple[str, DamagedPart]]:
 
 
 def test_intact_backups_are_not_listed() -> None:
-    assert damaged([*_backup(1), *_backup(2)], ()) == []
+    assert find_damaged_backups([*_backup(1), *_backup(2)], ()) == []
 
 
 def test_each_backup_is_told_with_what_it_lacks_newest_first() -> None:
     there = [*_backup(1), *_backup(2), _snapshot("backup", 3), _snapshot("manifest", 4)]
     other = _snapshot("backup", 5, proof="")
 
-    assert _lacks(damaged([*there, other], ("backup1", "manifest2"), seen=["manifest4"])) == [
+    assert _lacks(find_damaged_backups([*there, other], ("backup1", "manifest2"), seen=["manifest4"])) == [
         ("manifest4", DamagedPart.SNAPSHOT),
         ("backup3", DamagedPart.MANIFEST),
         ("backup2", DamagedPart.MANIFEST),
@@ -42,20 +42,23 @@ def test_each_backup_is_told_with_what_it_lacks_newest_first() -> None:
 
 
 def test_without_an_index_nothing_restores() -> None:
-    assert _lacks(damaged(_backup(1), (), no_index=True)) == [("backup1", DamagedPart.INDEX)]
+    assert _lacks(find_damaged_backups(_backup(1), (), no_index=True)) == [("backup1", DamagedPart.INDEX)]
 
 
 def test_a_copy_in_the_same_repository_shares_the_damage() -> None:
     copy = _snapshot("backup", 1)
     again = Snapshot("again", copy.time, copy.path, copy.tags, copy.tree)
 
-    assert {one.snapshot.id for one in damaged([*_backup(1), again], ("backup1",))} == {"backup1", "again"}
+    assert {one.snapshot.id for one in find_damaged_backups([*_backup(1), again], ("backup1",))} == {
+        "backup1",
+        "again",
+    }
 
 
 def test_each_cluster_counts_its_intact_and_its_total_backups() -> None:
     other = _snapshot("backup", 5, proof="")
     there = [*_backup(1), *_backup(2), _snapshot("manifest", 3), other]
-    (left,) = by_cluster(there, damaged(there, ("backup2",), seen=["manifest3"]))
+    (left,) = by_cluster(there, find_damaged_backups(there, ("backup2",), seen=["manifest3"]))
 
     assert (left.engine, left.namespace, left.cluster, left.count) == ("toy", "db", "box", 3)
     assert [one.id for one in left.whole] == ["backup1"]
@@ -70,7 +73,7 @@ def test_a_backup_without_its_manifest_still_counts() -> None:
 def test_a_backup_of_which_only_the_manifest_is_left_is_counted_and_not_whole() -> None:
     there = [*_backup(1), _snapshot("manifest", 2)]
 
-    (cluster,) = by_cluster(there, damaged(there, (), seen=["manifest2"]))
+    (cluster,) = by_cluster(there, find_damaged_backups(there, (), seen=["manifest2"]))
 
     assert (cluster.count, cluster.whole) == (2, (there[1],))
 
@@ -78,7 +81,7 @@ def test_a_backup_of_which_only_the_manifest_is_left_is_counted_and_not_whole() 
 def test_the_manifest_of_a_run_that_never_became_a_backup_is_no_damage() -> None:
     there = [*_backup(1), _snapshot("manifest", 2)]
 
-    assert damaged(there, (), seen=["manifest1"]) == []
+    assert find_damaged_backups(there, (), seen=["manifest1"]) == []
     assert [one.count for one in by_cluster(there, [])] == [1]
 
 
@@ -86,4 +89,6 @@ def test_a_verdict_shows_that_a_manifest_had_a_backup() -> None:
     verdict = _snapshot("verdict", 3)
     verdict = replace(verdict, tags=replace(verdict.tags, subject="tree of backup2-tree of manifest2"))
 
-    assert _lacks(damaged([_snapshot("manifest", 2), verdict], ())) == [("manifest2", DamagedPart.SNAPSHOT)]
+    assert _lacks(find_damaged_backups([_snapshot("manifest", 2), verdict], ())) == [
+        ("manifest2", DamagedPart.SNAPSHOT)
+    ]

@@ -22,14 +22,14 @@ from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, Finished, PasswordText, RepositoryRequest, run
-from hasteward.builtin.check.affected import affected
+from hasteward.builtin.check.affected_snapshots import affected
 from hasteward.builtin.check.request import CheckRequest, RepositoryCheckData
 from hasteward.builtin.check.restic import Findings, examine
 from hasteward.builtin.check.text import check as text_of
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.cli.paint import Paint
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
-from hasteward.domain.snapshot import SnapshotTags, entries, manifest_path
+from hasteward.domain.snapshots.listing import SnapshotTags, entries, manifest_path
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(4)]
 

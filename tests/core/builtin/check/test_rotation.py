@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_again, share_due
+from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_due, share_to_reread
 
 START = datetime(2026, 3, 4, 2, 0, tzinfo=UTC)
 DAY = timedelta(days=1)
@@ -70,8 +70,10 @@ def test_up_to_half_of_the_parts_are_read_one_by_one() -> None:
 
 
 def test_damaged_files_are_read_again_unless_they_are_due() -> None:
-    assert share_again(["00", "ff"], NOTHING) == Share((1, 256), 256)
-    assert share_again(["00", "1e", "1f"], Share((1,), 30)) == Share((32,), 256)
-    assert share_again(["00", "ff"], EVERYTHING).parts == ()
-    assert share_again([f"{first:02x}" for first in range(17)], NOTHING) == EVERYTHING
-    assert share_again([f"{first:02x}" for first in range(16)], NOTHING) == Share(tuple(range(1, 17)), 256)
+    assert share_to_reread(["00", "ff"], NOTHING) == Share((1, 256), 256)
+    assert share_to_reread(["00", "1e", "1f"], Share((1,), 30)) == Share((32,), 256)
+    assert share_to_reread(["00", "ff"], EVERYTHING).parts == ()
+    assert share_to_reread([f"{first:02x}" for first in range(17)], NOTHING) == EVERYTHING
+    assert share_to_reread([f"{first:02x}" for first in range(16)], NOTHING) == Share(
+        tuple(range(1, 17)), 256
+    )

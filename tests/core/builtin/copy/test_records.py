@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from made_snapshots import acceptance, at, backup, data, gap, pin_record, record
 
-from hasteward.builtin.copy.rules import lacking
-from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType
+from hasteward.builtin.copy.rules import missing_backups
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
 
 
 def copied(source: list[Snapshot], target: list[Snapshot], since: float = 0) -> list[str]:
-    missing, _ = lacking(source, target, SnapshotFilter(), at(since))
+    missing, _ = missing_backups(source, target, SnapshotFilter(), at(since))
     return [part.id for missing_backup in missing for part in missing_backup.parts]
 
 
@@ -26,7 +26,7 @@ def test_a_new_record_follows_an_old_backup_only_if_the_target_has_that_backup()
 
     assert copied(source, old, since=5) == ["accepted"]
     assert copied(source, [], since=5) == []
-    assert lacking(source, source, SnapshotFilter(), at(5)) == ([], 0)
+    assert missing_backups(source, source, SnapshotFilter(), at(5)) == ([], 0)
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_a_pin_follows_its_backup_unless_it_is_released() -> None:
 def test_a_pin_that_has_gone_with_a_new_backup_is_no_news_for_an_old_backup() -> None:
     source = [*backup(1), *backup(2), pin_record(data(1), 2)]
 
-    missing, complete = lacking(source, backup(1), SnapshotFilter(), at(2))
+    missing, complete = missing_backups(source, backup(1), SnapshotFilter(), at(2))
 
     assert (len(missing), complete) == (1, 0)
 

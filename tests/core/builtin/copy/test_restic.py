@@ -24,8 +24,8 @@ from hasteward.app.front import Confirmation, Finished, InitRequest, PasswordTex
 from hasteward.builtin.copy.request import CopyData, CopyRequest
 from hasteward.builtin.copy.restic import _progress_listener
 from hasteward.domain.errors import ExitCode, InvalidInput, RepositoryMissing, WrongPassword
-from hasteward.domain.snapshot import SnapshotTags, entries, manifest_path
-from hasteward.domain.verdict import subject, verdict_path
+from hasteward.domain.snapshots.listing import SnapshotTags, entries, manifest_path
+from hasteward.domain.snapshots.verdict import verdict_path, verdict_subject
 
 pytestmark = pytest.mark.wide
 
@@ -66,7 +66,7 @@ def back_up(
             stream.commit()
     if verified:
         entry = entries(repository.snapshots())[0]
-        about = subject(entry.snapshot.tree, entry.manifest_tree)
+        about = verdict_subject(entry.snapshot.tree, entry.manifest_tree)
         verdict = replace(tags, type="verdict", subject=about, verdict="verified", seconds="1.5")
         with repository.save(verdict_path(PATH), verdict, time, stall_seconds=20) as stream:
             stream.write(b"it is all there")

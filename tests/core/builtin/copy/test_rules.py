@@ -8,9 +8,9 @@ from itertools import count
 
 import pytest
 
-from hasteward.builtin.copy.rules import lacking, not_arrived
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, manifest_path
-from hasteward.domain.verdict import subject
+from hasteward.builtin.copy.rules import missing_backups, not_arrived
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotFilter, SnapshotTags, manifest_path
+from hasteward.domain.snapshots.verdict import verdict_subject
 
 WHEN = datetime(2026, 3, 1, tzinfo=UTC)
 ALL = SnapshotFilter()
@@ -23,7 +23,9 @@ def backup(cluster: str, day: int, kind: str = "backup", *, verified: bool = Fal
     tags = SnapshotTags("cnpg", cluster, "db", kind, run=run, proof=PROOF)
     manifest = Snapshot("", time, manifest_path(path), replace(tags, type="manifest"), f"m{run}")
     data = Snapshot("", time, path, tags, f"d{run}")
-    about = replace(tags, type="verdict", subject=subject(data.tree, manifest.tree), verdict="verified")
+    about = replace(
+        tags, type="verdict", subject=verdict_subject(data.tree, manifest.tree), verdict="verified"
+    )
     verdict = Snapshot("", time + timedelta(hours=1), f"{path}.verdict.json", about, f"v{run}")
     return [replace(one, id=str(next(numbers))) for one in (manifest, data, *([verdict] if verified else []))]
 
@@ -33,7 +35,7 @@ def copies(snapshots: list[Snapshot]) -> list[Snapshot]:
 
 
 def kinds(source: list[Snapshot], target: list[Snapshot]) -> list[list[str]]:
-    return [[part.tags.type for part in lack.parts] for lack in lacking(source, target, ALL)[0]]
+    return [[part.tags.type for part in lack.parts] for lack in missing_backups(source, target, ALL)[0]]
 
 
 def test_the_newest_comes_first_and_of_each_the_data_last() -> None:
@@ -45,7 +47,7 @@ def test_the_newest_comes_first_and_of_each_the_data_last() -> None:
 def test_what_is_there_is_not_copied_again() -> None:
     source = [*backup("pg", 1, verified=True), *backup("pg", 2)]
 
-    assert lacking(source, copies(source), ALL) == ([], 2)
+    assert missing_backups(source, copies(source), ALL) == ([], 2)
 
 
 @pytest.mark.parametrize("gone", ["manifest", "verdict", "backup"])
@@ -58,7 +60,9 @@ def test_work_left_by_a_killed_run_or_a_later_drill_is_copied(gone: str) -> None
 def test_only_what_is_wanted_is_copied() -> None:
     source = [*backup("pg", 1), *backup("pg", 9), *backup("wiki", 9), *backup("pg", 9, "diverged")]
 
-    found, there = lacking(source, [], SnapshotFilter(cluster="pg", type="backup"), WHEN + timedelta(days=5))
+    found, there = missing_backups(
+        source, [], SnapshotFilter(cluster="pg", type="backup"), WHEN + timedelta(days=5)
+    )
 
     assert [part.path for lack in found for part in lack.parts] == [
         "db/pg/dump.sql.manifest.json",
@@ -76,12 +80,12 @@ def test_a_backup_without_a_manifest_is_copied_as_it_is() -> None:
 def test_a_backup_of_the_very_moment_that_is_named_is_copied() -> None:
     _, data = source = backup("pg", 1)
 
-    assert [lack.backup for lack in lacking(source, [], ALL, since=data.time)[0]] == [data]
+    assert [lack.backup for lack in missing_backups(source, [], ALL, since=data.time)[0]] == [data]
 
 
 def test_a_backup_has_arrived_only_with_its_data_and_its_manifest() -> None:
     manifest, data = source = backup("pg", 1)
-    lacks, _ = lacking(source, copies([manifest]), ALL)
+    lacks, _ = missing_backups(source, copies([manifest]), ALL)
 
     assert [not_arrived(lacks, copies(there)) for there in (source, [manifest], [data])] == [
         [],
@@ -93,5 +97,7 @@ def test_a_backup_has_arrived_only_with_its_data_and_its_manifest() -> None:
 def test_a_recovered_snapshot_is_copied_only_if_its_type_is_asked_for() -> None:
     source = backup("pg", 1, "recovered")
 
-    assert lacking(source, [], ALL) == ([], 0)
-    assert [list(lack.parts) for lack in lacking(source, [], SnapshotFilter(type="recovered"))[0]] == [source]
+    assert missing_backups(source, [], ALL) == ([], 0)
+    assert [
+        list(lack.parts) for lack in missing_backups(source, [], SnapshotFilter(type="recovered"))[0]
+    ] == [source]

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward.builtin.diff.rules import Change, changes, named, recorded, sections
-from hasteward.domain.manifest import Manifest, Section
+from hasteward.builtin.diff.rules import Change, catalog_numbers, changes, display_path, section_sizes
+from hasteward.domain.snapshots.manifest import Manifest, Section
 
 
 def _manifest(**catalog: Any) -> Manifest:
@@ -32,13 +32,13 @@ def test_an_engines_database_records_are_found_under_its_own_key() -> None:
         schemas={"app": {"sizes": {"t": 5}, "counts": None}, "odd": "text"}, excluded=["x"], flavour="y"
     )
 
-    assert sections(there) == {("", "database:app"): 7}
-    assert recorded(there, "sizes") == {("app", "t"): 5}
-    assert recorded(there, "counts") == {}
+    assert section_sizes(there) == {("", "database:app"): 7}
+    assert catalog_numbers(there, "sizes") == {("app", "t"): 5}
+    assert catalog_numbers(there, "counts") == {}
 
 
 def test_a_path_of_a_tree_is_named_after_the_directory_that_holds_it() -> None:
     manifests = [_manifest(), _manifest(directories={"/srv/a": "/mnt/a", "/srv/wiki": "/mnt/wiki"})]
 
-    assert named("/mnt/wiki/pages/home", manifests) == "/srv/wiki/pages/home"
-    assert (named("/mnt/wiki-old/home", manifests), named("/mnt/", manifests)) == ("", "")
+    assert display_path("/mnt/wiki/pages/home", manifests) == "/srv/wiki/pages/home"
+    assert (display_path("/mnt/wiki-old/home", manifests), display_path("/mnt/", manifests)) == ("", "")

@@ -9,6 +9,7 @@ from toy_cli import Entry
 
 from hasteward import (
     Check,
+    CheckStatus,
     ClusterRef,
     EngineContext,
     FoundCluster,
@@ -16,7 +17,6 @@ from hasteward import (
     OptionSpec,
     RunFailed,
     Unread,
-    Verdict,
     hookimpl,
 )
 from hasteward.hookspecs import ENGINE_GROUP
@@ -45,7 +45,7 @@ def shelf(cli: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> None:
 def test_what_an_engine_finds_is_shown_with_the_cluster_and_the_remedy(cli: Any) -> None:
     cli.toy.checked = (
         Check("key", "it has its key"),
-        Check("spring", "its spring is old", Verdict.WARNING, "kubectl get boxes -n db"),
+        Check("spring", "its spring is old", CheckStatus.WARNING, "kubectl get boxes -n db"),
     )
 
     code, found = of_engines(cli)
@@ -77,7 +77,7 @@ def test_a_cluster_is_checked_with_the_flags_of_its_engine(cli: Any) -> None:
 
 
 def test_a_problem_of_a_cluster_fails_the_run(cli: Any) -> None:
-    cli.toy.checked = (Check("key", "it has no key", Verdict.PROBLEM),)
+    cli.toy.checked = (Check("key", "it has no key", CheckStatus.PROBLEM),)
 
     assert of_engines(cli)[0] == 4
 

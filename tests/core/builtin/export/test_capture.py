@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.snapshot import PROOF, SnapshotTags
-from hasteward.kit.sections import SectionWriter
-from hasteward.pipelines.backup import save
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags
+from hasteward.kit.processes.sections import SectionWriter
+from hasteward.pipelines.backup.run import save_proven
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, Run
 from hasteward.streams.proof import Algorithm
 from hasteward.testing.clock import VirtualClock
@@ -30,7 +30,7 @@ def saved(cli: Any, file: str) -> str:
         writer.text("files", "", FILES)
         return DumpProof("box-2", "1", writer.sections)
 
-    return save(context, cli.repository, f"db/box/{file}", tags, produce).snapshot
+    return save_proven(context, cli.repository, f"db/box/{file}", tags, produce).snapshot
 
 
 @pytest.fixture

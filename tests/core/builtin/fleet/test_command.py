@@ -15,7 +15,7 @@ from toy_cli import Cli, Done
 from hasteward import __version__
 from hasteward.app.front import RepositoryRequest
 from hasteward.app.world import Secret
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward.testing import FakeRepository, VirtualClock
 
 DAY = 86400

@@ -9,15 +9,15 @@ from made_snapshots import at, backup, data, gap, with_manifest
 
 from hasteward.builtin.fleet.rules import (
     BackupState,
-    Judgement,
     Naming,
-    judge,
+    SeriesAssessment,
+    assess_backups,
+    integrity_facts,
     newest_series,
     series_name,
-    soundness,
 )
-from hasteward.domain.snapshot import Snapshot, entries
-from hasteward.domain.verdict import DrillVerdict, VerdictResult
+from hasteward.domain.snapshots.listing import Snapshot, entries
+from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult
 from hasteward.scheduling.evidence import Damaged, Gaps, Obstacle, Scheduled
 
 NAMING = Naming("near", repository_flags="-r near", cluster_flags="-c box")
@@ -35,11 +35,11 @@ EXPECTED = Scheduled(
 )
 
 
-def judged(listed: list[Snapshot], today: float, max_age: str = "") -> list[Judgement]:
-    return judge(entries(listed), {}, at(today), max_age, naming=NAMING)
+def judged(listed: list[Snapshot], today: float, max_age: str = "") -> list[SeriesAssessment]:
+    return assess_backups(entries(listed), {}, at(today), max_age, naming=NAMING)
 
 
-def gap_ids(judgement: Judgement) -> list[str]:
+def gap_ids(judgement: SeriesAssessment) -> list[str]:
     (fact,) = (fact for fact in judgement.facts if isinstance(fact, Gaps))
     return [open_gap.id for open_gap in fact.gaps]
 
@@ -48,7 +48,7 @@ def test_a_scheduled_backup_promises_the_next_backup() -> None:
     listed = backup(1, schedule=DAILY)
 
     assert judged(listed, 1) == [
-        Judgement(BackupState.ON_TIME, "", entries(listed), DAILY, at(2), (EXPECTED, NO_GAPS))
+        SeriesAssessment(BackupState.ON_TIME, "", entries(listed), DAILY, at(2), (EXPECTED, NO_GAPS))
     ]
 
 
@@ -57,10 +57,10 @@ def test_without_a_schedule_only_a_maximum_age_promises_a_backup() -> None:
     expected = replace(EXPECTED, patience=timedelta.resolution, why="the last backup is older than 1d")
 
     assert judged(backup(1), 1) == [
-        Judgement(BackupState.UNKNOWN, "no schedule is recorded", series, facts=(NO_GAPS,))
+        SeriesAssessment(BackupState.UNKNOWN, "no schedule is recorded", series, facts=(NO_GAPS,))
     ]
     assert judged(backup(1), 1, "1d") == [
-        Judgement(BackupState.ON_TIME, "", series, facts=(expected, NO_GAPS))
+        SeriesAssessment(BackupState.ON_TIME, "", series, facts=(expected, NO_GAPS))
     ]
 
 
@@ -114,11 +114,11 @@ def test_damage_names_the_repository_and_a_difference_names_the_backup() -> None
     damaged = replace(entry, damaged=True)
     differing = replace(entry, verdict=DrillVerdict(VerdictResult.DIFFERS, at(2), 1))
 
-    assert list(soundness([damaged], NAMING, ())) == [
+    assert list(integrity_facts([damaged], NAMING, ())) == [
         NO_GAPS,
         Damaged("near", "a check has found snapshot day1 to be damaged", "-r near"),
     ]
-    assert list(soundness([differing], NAMING, ())) == [
+    assert list(integrity_facts([differing], NAMING, ())) == [
         NO_GAPS,
         Damaged(
             "near", "snapshot day1 differs from what was dumped", f"{FLAGS} --snapshot day1", differs=True

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.fleet.rules import BackupState, judge, name_of, retirements
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags
-from hasteward.domain.tags import text_tag
-from hasteward.domain.verdict import DrillVerdict, VerdictResult
+from hasteward.builtin.fleet.rules import BackupState, assess_backups, name_of, retirements
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags
+from hasteward.domain.snapshots.tags import text_tag
+from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult
 
 NIGHTLY = "0 2 * * *"
 
@@ -37,7 +37,7 @@ def judged(
     now: datetime, *backups: SnapshotEntry, retired: dict[str, datetime] | None = None, max_age: str = ""
 ) -> list[tuple[str, str]]:
     newest_first = sorted(backups, key=lambda one: one.snapshot.time, reverse=True)
-    return [(one.state, one.reason) for one in judge(newest_first, retired or {}, now, max_age)]
+    return [(one.state, one.reason) for one in assess_backups(newest_first, retired or {}, now, max_age)]
 
 
 def late(day: int, time: str = "02:00") -> tuple[str, str]:
@@ -75,7 +75,7 @@ SECOND = timedelta(seconds=1)
     ],
 )
 def test_a_backup_is_late(backups: list[SnapshotEntry], due: datetime, deadline: datetime) -> None:
-    (before,), (after,) = (judge(backups, {}, now, "") for now in (deadline - SECOND, deadline))
+    (before,), (after,) = (assess_backups(backups, {}, now, "") for now in (deadline - SECOND, deadline))
 
     assert (before.state, after.state) == (BackupState.ON_TIME, BackupState.LATE)
     assert before.due == after.due == due

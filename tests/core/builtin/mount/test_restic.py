@@ -16,7 +16,7 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.builtin.mount.restic import require_fuse
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PASSWORD = "correct horse battery"

@@ -15,24 +15,24 @@ from fast_operator import BACKED_UP
 
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
-from hasteward.builtin.operator.announcer import Announcer
-from hasteward.builtin.operator.cache import ObjectKey
-from hasteward.builtin.operator.changes import Changes
 from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
-from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.health.triage_pool import TriagePool
+from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.objects.reconciler import ObjectReconciler
 from hasteward.builtin.operator.policies.effective_policy import policy_in_effect
 from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, Mode, PolicySpec
-from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.triage_pool import TriagePool
-from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.publishing.announcer import Announcer
+from hasteward.builtin.operator.publishing.events import EventWriter
+from hasteward.builtin.operator.schedules.repository_status import Repositories
+from hasteward.builtin.operator.task_commands import TaskCommands
+from hasteward.builtin.operator.watch.cache import ObjectKey
+from hasteward.builtin.operator.watch.changes import Changes
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.reading import Known
-from hasteward.kit.lease import lease_name
+from hasteward.kit.kubernetes.lease import lease_name
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, EVENTS, LEASES
@@ -129,9 +129,11 @@ class Stage:
         """Another replica becomes the leader."""
         entries = [FakeEntryPoint("toy", self.toy.toy)]
         world = World(entry_points=lambda: entries, kubernetes=lambda _: self.api, clock=lambda: self.clock)
-        requests, metrics = Requests(load(entries)), Metrics(self.clock)
+        requests, metrics = TaskCommands(load(entries)), Metrics(self.clock)
         self.metrics = metrics.registry
-        announcer = Announcer(self.api, requests, Events(self.api, self.clock, "one"), metrics, self.reporter)
+        announcer = Announcer(
+            self.api, requests, EventWriter(self.api, self.clock, "one"), metrics, self.reporter
+        )
         self.ended = threading.Event()
         self.pool = TriagePool(world, 1, self.ended.set)
         self.controller = Controller(
@@ -139,7 +141,7 @@ class Stage:
             runner=self.runs,
             triages=TriageSchedule(self.api, self.pool, announcer),
             repositories=Repositories(self.api, self.api, metrics),
-            objects=Objects(self.api, self.runs, announcer),
+            objects=ObjectReconciler(self.api, self.runs, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=self.changes,

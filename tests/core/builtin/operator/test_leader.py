@@ -9,7 +9,12 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.operator.leader import DEADLINE_SECONDS, DURATION_SECONDS, RENEW_SECONDS, Leader
+from hasteward.builtin.operator.leader import (
+    DEADLINE_SECONDS,
+    DURATION_SECONDS,
+    RENEW_SECONDS,
+    LeaderElection,
+)
 from hasteward.ports.kubernetes import LEASES, ApiUnavailable, Json, Resource
 from hasteward.testing import FakeKubernetes, VirtualClock
 
@@ -19,8 +24,8 @@ def spec(api: FakeKubernetes) -> dict[str, Any]:
     return found
 
 
-def replica(api: FakeKubernetes, clock: VirtualClock, identity: str) -> Leader:
-    return Leader(api, clock, namespace="ops", identity=identity)
+def replica(api: FakeKubernetes, clock: VirtualClock, identity: str) -> LeaderElection:
+    return LeaderElection(api, clock, namespace="ops", identity=identity)
 
 
 def test_the_first_replica_leads_and_the_second_waits() -> None:
@@ -175,7 +180,8 @@ class Race(FakeKubernetes):
         self.calm = False
         self.clocks = [Skewed(self.time, self.dice.uniform(-1e6, 1e6), n * 1e5) for n in range(2)]
         self.replicas = [
-            Leader(self, clock, namespace="ops", identity=f"r{n}") for n, clock in enumerate(self.clocks)
+            LeaderElection(self, clock, namespace="ops", identity=f"r{n}")
+            for n, clock in enumerate(self.clocks)
         ]
 
     def check(self) -> None:

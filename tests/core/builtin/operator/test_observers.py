@@ -14,13 +14,13 @@ import hasteward as hw
 from hasteward.app import front
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.operator.claims.messages import Order
-from hasteward.builtin.operator.inside import InsideRunner
-from hasteward.builtin.operator.job_body import JobSettings
-from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.runners.job_body import JobSettings
+from hasteward.builtin.operator.runners.task_records import HistoryLimits
+from hasteward.builtin.operator.runners.threads import InsideRunner
 from hasteward.builtin.operator.serve import ServeRequest, _Operator
-from hasteward.builtin.operator.task_records import HistoryLimits
+from hasteward.builtin.operator.task_commands import TaskCommands
 from hasteward.builtin.prune.request import PruneRequest
-from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.scheduling.tasks import Task, TaskKind
 
@@ -58,7 +58,7 @@ def test_in_the_job_of_a_claim_it_learns_whose_backups_are_meant(cli: Any, asked
 
 def test_the_prune_of_all_namespaces_names_none(cli: Any) -> None:
     task = Task(TaskKind.PRUNE, datetime.now(UTC), None, "near")
-    work = Requests(cli.world.plugins()).describe(task, None, None)
+    work = TaskCommands(cli.world.plugins()).describe(task, None, None)
 
     assert front.run(work, world=cli.world).error.message == "//"
 
@@ -99,7 +99,7 @@ def test_the_operator_names_a_broken_plugin_and_refuses_a_wrong_notice(
 
 def test_an_observer_that_fails_inside_the_operator_is_logged(cli: Any) -> None:
     task, log = Task(TaskKind.PRUNE, datetime.now(UTC), None, "near"), []
-    requests, limits = Requests(cli.world.plugins()), HistoryLimits()
+    requests, limits = TaskCommands(cli.world.plugins()), HistoryLimits()
     runner = InsideRunner(
         cli.kubernetes, requests, cli.world, namespace="db", limits=limits, notify=list, log=log.append
     )

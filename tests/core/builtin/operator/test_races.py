@@ -19,20 +19,20 @@ from fast_operator import BACKED_UP
 
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
-from hasteward.builtin.operator.announcer import Announcer
-from hasteward.builtin.operator.changes import Changes
 from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
-from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.job_body import JobSettings
-from hasteward.builtin.operator.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.health.triage_pool import TriagePool
+from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.objects.reconciler import ObjectReconciler
 from hasteward.builtin.operator.policies.kinds import BACKUPS, POLICIES, REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX
-from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.triage_pool import TriagePool
-from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.publishing.announcer import Announcer
+from hasteward.builtin.operator.publishing.events import EventWriter
+from hasteward.builtin.operator.runners.job_body import JobSettings
+from hasteward.builtin.operator.runners.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.schedules.repository_status import Repositories
+from hasteward.builtin.operator.task_commands import TaskCommands
+from hasteward.builtin.operator.watch.changes import Changes
 from hasteward.domain.errors import HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
@@ -113,8 +113,8 @@ class Race:
         entries = [FakeEntryPoint("toy", self.toy.toy)]
         line: Any = Line(self)
         world = World(entry_points=lambda: entries, kubernetes=lambda _: line, clock=lambda: self.clock)
-        requests, metrics, changes = Requests(load(entries)), Metrics(self.clock), Changes()
-        events = Events(line, self.clock, "one")
+        requests, metrics, changes = TaskCommands(load(entries)), Metrics(self.clock), Changes()
+        events = EventWriter(line, self.clock, "one")
         announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
         runner = JobRunner(line, requests, JobSettings(namespace, "hasteward:1"))
         controller = Controller(
@@ -122,7 +122,7 @@ class Race:
             runner=runner,
             triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
             repositories=Repositories(line, line, metrics, namespace),
-            objects=Objects(line, runner, announcer),
+            objects=ObjectReconciler(line, runner, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=changes,

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from fast_operator import NAMESPACE, START, FastOperator, Fate, alerts, promtool
 
-from hasteward.builtin.operator.jobs import JOBS
 from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX
+from hasteward.builtin.operator.runners.jobs import JOBS
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.reading import Known
 from hasteward.ports.discovery import FoundCluster

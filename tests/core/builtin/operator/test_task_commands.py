@@ -11,15 +11,15 @@ import pytest
 from hasteward.app.world import World
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
-from hasteward.builtin.operator.requests import Requests
-from hasteward.cli import parser
+from hasteward.builtin.operator.task_commands import TaskCommands
+from hasteward.cli.parsing import parser
 from hasteward.cli.session import Session
 from hasteward.config.resolve import resolve
 from hasteward.domain.capability import EngineInfo
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Kind as OptionKind
 from hasteward.domain.option import OptionSpec
-from hasteward.domain.selection import Selection
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.hookspecs import hookimpl
 from hasteward.plugins import Plugins, load
 from hasteward.ports.discovery import FoundCluster
@@ -109,7 +109,7 @@ def _comparable(request: Any) -> Any:
     ids=lambda task: task.name,
 )
 def test_the_command_and_the_task_have_the_same_request(task: Task, plugins: Plugins) -> None:
-    requests = Requests(plugins, {"toy": {"box_color": "green"}}, namespace="db")
+    requests = TaskCommands(plugins, {"toy": {"box_color": "green"}}, namespace="db")
     options = {"box_open": True, "box_things": (ODD, "b"), "box_wrap": ("wrap", "twice over")}
     found = FoundCluster(BOX, options=options) if task.cluster else None
     policy = POLICY if task.cluster else None
@@ -126,7 +126,7 @@ def test_the_command_and_the_task_have_the_same_request(task: Task, plugins: Plu
 
 
 def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> None:
-    requests = Requests(plugins, {"toy": {"box_key": "sesame"}})
+    requests = TaskCommands(plugins, {"toy": {"box_key": "sesame"}})
     found = FoundCluster(BOX, options={"box_color": "red", "box_things": ("a",)})
 
     command = requests.command(Task(TaskKind.BACKUP, NOON, BOX, "near"), found, POLICY)
@@ -152,7 +152,7 @@ def test_the_selection_of_a_policy_reaches_the_request(kind: TaskKind, plugins: 
     selection = Selection(("a,b", "c"), ("logs",), (ODD,))
     task = Task(kind, NOON, BOX, "near")
 
-    command = Requests(plugins).command(task, FoundCluster(BOX), replace(POLICY, selection=selection))
+    command = TaskCommands(plugins).command(task, FoundCluster(BOX), replace(POLICY, selection=selection))
 
     assert session_of(command, plugins)[1].selection == selection
 
@@ -160,7 +160,7 @@ def test_the_selection_of_a_policy_reaches_the_request(kind: TaskKind, plugins: 
 def test_a_backup_records_the_schedule_of_its_policy(plugins: Plugins) -> None:
     policy = replace(POLICY, backup=Schedule.parse("H(7-7) 2 * * *"), repositories=("near",))
 
-    command = Requests(plugins).command(Task(TaskKind.BACKUP, NOON, BOX, "near"), None, policy)
+    command = TaskCommands(plugins).command(Task(TaskKind.BACKUP, NOON, BOX, "near"), None, policy)
 
     _, request = session_of(command, plugins)
     assert (request.schedule, request.schedule_name) == ("7 2 * * *", "policy")

@@ -14,7 +14,7 @@ from nightly_site import Site
 from hasteward import ClusterRef, FoundCluster, Known, Unread
 from hasteward.builtin.operator.policies.kinds import POLICIES
 from hasteward.builtin.operator.policies.rules import PREFIX
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import Resource
 

@@ -11,7 +11,7 @@ import pytest
 from hasteward.builtin.prune.request import PruneData, PrunedData
 from hasteward.builtin.prune.text import prune
 from hasteward.cli.paint import Paint
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, manifest_path
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, manifest_path
 
 STORE = ("--backups-path", "/nowhere/store")
 ONLY_LAST = ("--keep-daily", "0", "--keep-weekly", "0", "--keep-monthly", "0", "--keep-last")

@@ -17,9 +17,9 @@ import sweeps
 
 from hasteward.builtin.prune.leftovers import leftovers
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.identity import to_tag
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import (
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.listing import (
     PROOF,
     Snapshot,
     SnapshotEntry,
@@ -27,7 +27,7 @@ from hasteward.domain.snapshot import (
     entries,
     manifest_path,
 )
-from hasteward.domain.verdict import subject, verdict_path
+from hasteward.domain.snapshots.verdict import verdict_path, verdict_subject
 
 HISTORIES, LONG = 100, 4_000
 DUMP = ("backup", "dump.sql")
@@ -95,7 +95,7 @@ class History:
         if proven:
             one = self.chance.choice(proven[:5])
             result = self.chance.choice(["verified", "verified", "differs", "sealed"])
-            about = subject(one.snapshot.tree, one.manifest_tree)
+            about = verdict_subject(one.snapshot.tree, one.manifest_tree)
             tags = replace(one.snapshot.tags, type="verdict", subject=about, verdict=result)
             path = verdict_path(one.snapshot.path)
             store.append(Snapshot(self.number(), self.now, path, tags, self.number()))

@@ -14,8 +14,8 @@ import pytest
 import hasteward as hw
 from hasteward.app.front import PasswordText, PruneRequest, World, run
 from hasteward.builtin.operator.policies.kinds import POLICIES
-from hasteward.domain.container import LABEL_PREFIX
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags
+from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.testing.entry import FakeEntryPoint
 
@@ -75,7 +75,7 @@ class Safe:
         return self
 
     def checks(self) -> list[hw.Check]:
-        return [hw.Check("door", "it is ajar", hw.Verdict.WARNING)]
+        return [hw.Check("door", "it is ajar", hw.CheckStatus.WARNING)]
 
     def renew(self) -> int:
         if self._error:

@@ -36,7 +36,7 @@ from hasteward.builtin.prune.restic import prune
 from hasteward.builtin.prune.rules import decide
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.events import Event, PhaseStarted
-from hasteward.domain.snapshot import entries, manifest_path
+from hasteward.domain.snapshots.listing import entries, manifest_path
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

@@ -9,11 +9,11 @@ import pytest
 
 from hasteward.builtin.prune.leftovers import leftovers
 from hasteward.builtin.prune.rules import decide
+from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.identity import to_tag
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags, manifest_path
-from hasteward.domain.verdict import DrillVerdict, VerdictResult, subject
+from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags, manifest_path
+from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult, verdict_subject
 
 NOW = datetime(2026, 6, 30, 12, tzinfo=UTC)  # a Tuesday
 DAY = timedelta(days=1)
@@ -288,8 +288,8 @@ def test_orphaned_manifests_and_verdicts_are_leftovers() -> None:
         data,
         beside("m1", "manifest", run="1"),
         beside("m2", "manifest", run="2"),
-        beside("v1", "verdict", subject=subject("t", "tree-of-m1")),
-        beside("v2", "verdict", subject=subject("u", "tree of m2")),
+        beside("v1", "verdict", subject=verdict_subject("t", "tree-of-m1")),
+        beside("v2", "verdict", subject=verdict_subject("u", "tree of m2")),
     ]
 
     checks = [

@@ -10,9 +10,9 @@ from made_snapshots import acceptance, at, backup, data, gap, pin_record, with_m
 
 from hasteward.builtin.prune.leftovers import leftovers, spent_pins
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.order import SKEW
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import Snapshot, entries
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.listing import Snapshot, entries
+from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 
 LAST = Policy(last=1, daily=0, weekly=0, monthly=0)
 JUMPED = ("the clock may have jumped",)
@@ -84,7 +84,8 @@ def test_a_day_ends_at_midnight_in_the_zone_of_the_backup() -> None:
 
 
 @pytest.mark.parametrize(
-    ("ahead", "expected"), [(SKEW, {"day2"}), (SKEW + timedelta(seconds=1), {"day1", "day2"})]
+    ("ahead", "expected"),
+    [(MAX_CLOCK_SKEW, {"day2"}), (MAX_CLOCK_SKEW + timedelta(seconds=1), {"day1", "day2"})],
 )
 def test_a_backup_that_is_dated_after_it_was_written_displaces_no_other(
     ahead: timedelta, expected: set[str]

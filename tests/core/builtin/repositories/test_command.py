@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from hasteward.app.front import PasswordFile, PasswordText, RepositoryRequest, World
-from hasteward.cli.repositories import named_repository, with_repository
+from hasteward.cli.inference.repositories import named_repository, with_repository
 from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, REPOSITORY, SHARED
 from hasteward.config import variables

@@ -10,7 +10,7 @@ import pytest
 from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward import ClusterRef, Feature, hookimpl
-from hasteward.domain.snapshot import SnapshotType
+from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.testing import ToyEngine, VirtualClock
 from hasteward.testing.toy.servers import END
 

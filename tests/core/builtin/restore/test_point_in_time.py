@@ -13,11 +13,11 @@ from broken_index import break_index
 from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward import MAY_SKIP, RecoveryWindow, Refused, Restores, RunFailed, hookimpl
-from hasteward.builtin.copy.rules import lacking
+from hasteward.builtin.copy.rules import missing_backups
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.kept import KeptData, KeptKind, Unwanted
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import SnapshotFilter, entries
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted
+from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.testing import VirtualClock
 from hasteward.testing.toy.servers import END
 
@@ -204,7 +204,10 @@ def test_it_is_copied_only_by_its_type(cli: Cli) -> None:
     restore(cli, *AT, "--yes")
     stored = cli.repository.snapshots()
 
-    assert [len(lacking(stored, [], SnapshotFilter(type=kind))[0]) for kind in ("", "recovered")] == [0, 1]
+    assert [len(missing_backups(stored, [], SnapshotFilter(type=kind))[0]) for kind in ("", "recovered")] == [
+        0,
+        1,
+    ]
 
 
 def test_a_smaller_moment_has_not_shrunk(cli: Cli) -> None:

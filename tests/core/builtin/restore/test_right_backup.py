@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
-from hasteward.domain import records
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
-from hasteward.domain.tags import SnapshotType
+from hasteward.domain.snapshots import damage
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.tags import SnapshotType
 
 STORE = ("--backups-path", "/nowhere/store")
 
@@ -27,7 +27,7 @@ def two(cli: Any, there: tuple[str, ...]) -> list[str]:
 
 
 def hurt(cli: Any, *ids: str) -> None:
-    (tags,) = records.record_tags(records.DAMAGED, map(records.short, ids), ["3f"], ())
+    (tags,) = damage.record_tags(damage.DAMAGED, map(damage.shorten_id, ids), ["3f"], ())
     named = SnapshotTags("", "", "", SnapshotType.DAMAGE, run="r", **tags)
     cli.repository.listed.append(Snapshot("d" * 64, cli.world.clock().now(), "damage.json", named, "t"))
 
@@ -102,8 +102,8 @@ def test_the_same_server_without_data_is_not_called_a_new_one(cli: Any, two: lis
 
 def test_damage_that_the_operator_reports_is_listed(cli: Any) -> None:
     spec = {"restic": {"repository": "/no/such", "passwordSecretRef": {"name": "restic", "namespace": "db"}}}
-    for name, damage in (("hurt", "a pack is missing"), ("mended", "")):
-        status = {"ready": True, "damage": damage, "lastDamage": "2026-01-02T03:04:05Z"}
+    for name, problem in (("hurt", "a pack is missing"), ("mended", "")):
+        status = {"ready": True, "damage": problem, "lastDamage": "2026-01-02T03:04:05Z"}
         cli.kubernetes.add(REPOSITORIES, {"metadata": {"name": name}, "spec": spec, "status": status})
 
     listed = cli("get", "repositories", "-A").out.splitlines()

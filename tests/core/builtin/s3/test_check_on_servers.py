@@ -16,7 +16,7 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import PasswordText, RepositoryRequest, run
 from hasteward.builtin.check.request import CheckRequest, RepositoryCheckData
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PASSWORD = "a password"

@@ -10,9 +10,9 @@ import pytest
 from hasteward.adapters.stores.address import Address, proxy_for
 from hasteward.adapters.stores.credentials import (
     ContainerAgent,
+    CredentialProcess,
+    InstanceMetadata,
     Keys,
-    Machine,
-    Process,
     Role,
     Source,
     WebIdentity,
@@ -109,11 +109,11 @@ def test_credential_sources_are_tried_in_order(tmp_path: Path) -> None:
     sts = "https://sts.eu-west-3.amazonaws.com"
     role = Role(sts, "eu-west-3", {"RoleArn": "arn:role", "RoleSessionName": "hasteward"})
     rising: list[tuple[dict[str, str], Source]] = [
-        ({"HOME": str(tmp_path), "AWS_PROFILE": "stale"}, Machine()),
+        ({"HOME": str(tmp_path), "AWS_PROFILE": "stale"}, InstanceMetadata()),
         ({"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:9"}, ContainerAgent()),
         (IRSA, WebIdentity("/token", role)),
         ({"MINIO_SHARED_CREDENTIALS_FILE": str(tmp_path / "mc.json")}, Keys("mc", "s")),
-        ({"AWS_PROFILE": "tool"}, Process("tool get")),
+        ({"AWS_PROFILE": "tool"}, CredentialProcess("tool get")),
         ({"AWS_PROFILE": "work"}, Keys("profile", "s%")),
         ({"MINIO_ACCESS_KEY": "minio", "MINIO_SECRET_KEY": "s"}, Keys("minio", "s")),
         ({"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": "s"}, Keys("root", "s")),

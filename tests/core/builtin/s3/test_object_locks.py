@@ -19,9 +19,9 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, PasswordText, RecoverRequest, RepositoryRequest, run
 from hasteward.builtin.s3.bucket import Bucket
-from hasteward.builtin.s3.immutable import protection
+from hasteward.builtin.s3.object_locks import protection
 from hasteward.domain.errors import HastewardError, InvalidInput, PermissionDenied
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_lab.repository import write_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]

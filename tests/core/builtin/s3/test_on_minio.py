@@ -26,11 +26,11 @@ from stores import Minio, minio_server, needs
 
 from hasteward.adapters.stores.credentials import Role, WebIdentity
 from hasteward.app.front import PasswordText, RepositoryRequest
-from hasteward.app.summary import parse
+from hasteward.app.output.summary import parse
 from hasteward.builtin.hosts.first_config.file import text_of
 from hasteward.builtin.s3.bucket import Bucket, ObjectLock
 from hasteward.builtin.s3.client import credentials_from
-from hasteward.builtin.s3.immutable import protection
+from hasteward.builtin.s3.object_locks import protection
 from hasteward.domain.errors import HastewardError
 from hasteward_lab.repository import write_repository
 

@@ -13,7 +13,7 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Finished, PasswordText, Policy, PruneRequest, RepositoryRequest, run
 from hasteward.builtin.s3.bucket import Bucket
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
 PASSWORD = "a password"

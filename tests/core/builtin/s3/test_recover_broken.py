@@ -21,7 +21,7 @@ from stores import needs
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), needs("weed")]
 PASSWORD = "a password"

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hasteward.builtin.s3.rules import FileVersion, added_since, before_loss, to_bring_back
+from hasteward.builtin.s3.rules import FileVersion, added_since, time_before_loss, versions_to_restore
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -35,7 +35,7 @@ def test_what_was_hidden_or_overwritten_comes_back_and_what_came_later_stays() -
         one("new", 2, latest=True),
     ]
 
-    found = to_bring_back(versions, NOON + timedelta(hours=1))
+    found = versions_to_restore(versions, NOON + timedelta(hours=1))
 
     assert [version.id for version in found] == ["hidden0", "overwritten0"]
 
@@ -71,7 +71,7 @@ def test_whatever_happened_every_file_of_that_time_is_read_again(
     ]
     now = {path: read(path, len(acts)) for path in history}
 
-    for version in to_bring_back(versions, NOON + timedelta(seconds=when)):
+    for version in versions_to_restore(versions, NOON + timedelta(seconds=when)):
         now[version.path] = version.digest
 
     then = {path: read(path, when) for path in history}
@@ -111,10 +111,10 @@ def _played(acts: str) -> list[FileVersion]:
     ],
 )
 def test_the_time_before_a_loss_brings_everything_back(acts: str, second: int | None, files: str) -> None:
-    when = before_loss(_played(acts), "config")
+    when = time_before_loss(_played(acts), "config")
 
     assert when == (None if second is None else NOON + timedelta(seconds=second))
-    assert [one.path for one in to_bring_back(_played(acts), when or NOON)] == files.split()
+    assert [one.path for one in versions_to_restore(_played(acts), when or NOON)] == files.split()
 
 
 def test_a_file_that_was_added_later_is_named_with_its_first_and_its_current_version() -> None:

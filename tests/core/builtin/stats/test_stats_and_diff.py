@@ -24,9 +24,9 @@ from hasteward.builtin.stats.text import bars, stats, total
 from hasteward.builtin.stats.text import metrics as stats_metrics
 from hasteward.cli.paint import Paint
 from hasteward.cli.render import prometheus
-from hasteward.domain.manifest import Manifest, Section
-from hasteward.domain.snapshot import SnapshotTags, manifest_path
-from hasteward.pipelines.manifests import encode
+from hasteward.domain.snapshots.listing import SnapshotTags, manifest_path
+from hasteward.domain.snapshots.manifest import Manifest, Section
+from hasteward.pipelines.snapshots.manifests import encode_manifest
 from hasteward.testing.repository import FakeRepository
 
 DAY = timedelta(days=1)
@@ -47,7 +47,7 @@ def back_up(repository: FakeRepository, name: str, day: int, size: int, **catalo
         tool_version="", catalog=catalog,
     )  # fmt: skip
     saved = ""
-    both = ("manifest", manifest_path(path), encode(manifest)), ("backup", path, bytes(size))
+    both = ("manifest", manifest_path(path), encode_manifest(manifest)), ("backup", path, bytes(size))
     for kind, where, content in both:
         with repository.save(where, SnapshotTags(type=kind, **about), time, stall_seconds=1) as stream:
             stream.write(content)

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hasteward.builtin.triage.merging import merge_clauses
-from hasteward.builtin.triage.request import data_of
+from hasteward.builtin.triage.request import triage_data
 from hasteward.builtin.triage.text import triage
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import wrapped
@@ -29,7 +29,7 @@ MEMBERS = ("db-0", "db-1", "db-10")
 
 
 def screen(report: TriageReport, *, verbose: bool = False) -> list[str]:
-    lines = triage(data_of(report), Paint(), verbose=verbose)
+    lines = triage(triage_data(report), Paint(), verbose=verbose)
     return [part for line in lines for part in wrapped(line, 100)]
 
 

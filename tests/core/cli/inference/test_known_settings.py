@@ -16,7 +16,7 @@ from real_restic import write_repository
 from toy_cli import CLUSTER, STORE, Done
 
 from hasteward import ClusterRef
-from hasteward.app.space import remedy
+from hasteward.app.storage.space import remedy
 from hasteward.cli.catalog import installed
 from hasteward.cli.main import main
 from hasteward.config import file, variables

@@ -15,7 +15,7 @@ from toy_cli import Entry
 from hasteward import Check, ClusterRef, EngineInfo, FoundCluster, Known, Unread, hookimpl
 from hasteward.cli.main import main
 from hasteward.config import file
-from hasteward.domain.prefix import host_name
+from hasteward.domain.hosts.prefix import host_name
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing import ToyEngine
 

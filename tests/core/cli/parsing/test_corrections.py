@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.journal import EventPrinter
 from hasteward.cli.render.units import width, wrapped
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.testing.clock import VirtualClock

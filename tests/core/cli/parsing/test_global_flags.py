@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.cli import parser
+from hasteward.cli.parsing import parser
 from hasteward.plugins import built_in
 
 FLAGS = (

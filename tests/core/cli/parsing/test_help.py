@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from command_lines import BY_NAME, CATALOG, COMMANDS
 
-from hasteward.cli import parser
 from hasteward.cli.catalog import installed
+from hasteward.cli.parsing import parser
 from hasteward.plugins import built_in
 
 pytestmark = pytest.mark.no_cover

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.contents import databases_in, holds, probes
-from hasteward.domain.manifest import MAX_PARTS, Manifest, Section
+from hasteward.domain.backups.contents import backup_contains, backups_to_probe, databases_in
+from hasteward.domain.snapshots.manifest import MAX_PARTS, Manifest, Section
 
 SHOP: dict[str, Any] = {"databases": {"shop": {}}}
 
@@ -38,12 +38,12 @@ def test_absence_needs_a_complete_list(
     section = Section("content", "shop", 0, 1, "", "", parts=tuple((name, 1, "") for name in parts))
     manifest = Manifest("", "", "", "", "", "", "", "", 1, (section,), "", "", "", "", "", catalog)
 
-    assert holds(manifest, ["shop"], table) is expected
+    assert backup_contains(manifest, ["shop"], table) is expected
 
 
 def test_of_a_long_history_few_are_read_and_those_before_a_loss_of_size() -> None:
-    assert probes([5] * 12) == list(range(1, 12))
-    assert probes([None, *[5] * 20, 9, *[5] * 50]) == [1, 2, 4, 8, 16, 21, 32, 64, 71]
+    assert backups_to_probe([5] * 12) == list(range(1, 12))
+    assert backups_to_probe([None, *[5] * 20, 9, *[5] * 50]) == [1, 2, 4, 8, 16, 21, 32, 64, 71]
 
 
 @pytest.mark.parametrize(("others", "last"), [(MAX_PARTS - 4, {"b": 5}), (MAX_PARTS - 3, {})])
@@ -59,7 +59,7 @@ def test_only_the_four_largest_losses_of_size_are_read() -> None:
     sizes = [5] * 33
     sizes[17:27] = [6, 5, 50, 5, 60, 5, 70, 5, 80, 5]
 
-    assert probes(sizes) == [1, 2, 4, 8, 16, 19, 21, 23, 25, 32]
+    assert backups_to_probe(sizes) == [1, 2, 4, 8, 16, 19, 21, 23, 25, 32]
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from made_snapshots import acceptance, backup, data, gap, with_manifest
 
-from hasteward.domain.gaps import NOT_COMPARED
-from hasteward.domain.history import by_series, needed_for_gaps, open_gaps, own_backups
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, entries
+from hasteward.domain.backups.history import by_series, needed_for_gaps, open_gaps, own_backups
+from hasteward.domain.snapshots.gaps import NOT_COMPARED
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries
 
 SHOP = gap("shop", good_day=1)
 BLIND = gap("blind", code=NOT_COMPARED)

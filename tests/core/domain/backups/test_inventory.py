@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward.domain.inventory import DumpObject, differences
+from hasteward.domain.backups.inventory import DumpObject, differences
 
 
 def test_objects_created_or_dropped_during_the_dump_may_be_missing() -> None:

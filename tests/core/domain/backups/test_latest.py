@@ -6,11 +6,18 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.identity import Identity, IdentityMatch, describe, from_tag, kinship, to_tag
-from hasteward.domain.latest import Latest, latest
+from hasteward.domain.backups.latest_backup import Latest, latest
+from hasteward.domain.backups.size_check import usual_size
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.domain.shrink import usual_size
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
+from hasteward.domain.snapshots.identity import (
+    Identity,
+    IdentityMatch,
+    describe,
+    from_tag,
+    match_identity,
+    to_tag,
+)
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
 FULL: Reading[bool] = Known(value=True, source="test")
@@ -85,8 +92,8 @@ def test_old_snapshots_without_identity_go_by_their_name() -> None:
 
 
 def test_incomparable_identities_do_not_match() -> None:
-    assert kinship({"a": "1"}, {"b": "1"}) is IdentityMatch.UNKNOWN
-    assert kinship({}, {}) is IdentityMatch.UNKNOWN
+    assert match_identity({"a": "1"}, {"b": "1"}) is IdentityMatch.UNKNOWN
+    assert match_identity({}, {}) is IdentityMatch.UNKNOWN
 
 
 def test_a_tag_holds_whatever_an_engine_answers() -> None:
@@ -148,7 +155,7 @@ def test_a_restored_cluster_takes_the_snapshots_of_its_origin_and_says_that_they
     ],
 )
 def test_identities_are_compared_by_the_identifiers_that_both_have(other: str, kin: IdentityMatch) -> None:
-    assert kinship({"a": "1", "b": "2", "d": "4"}, from_tag(other)) is kin
+    assert match_identity({"a": "1", "b": "2", "d": "4"}, from_tag(other)) is kin
 
 
 def test_identifiers_are_said_in_words_and_in_one_order() -> None:

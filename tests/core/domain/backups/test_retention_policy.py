@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from hasteward.domain.backups.retention_policy import Policy, subtract_duration, widen_policy
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.retention_policy import Policy, before, widened
 
 NOW = datetime(2026, 3, 31, 12, tzinfo=UTC)
 
@@ -45,14 +45,14 @@ def test_a_policy_that_keeps_nothing_is_rejected(within: str) -> None:
     ],
 )
 def test_a_duration_counts_back_by_the_calendar(span: str, expected: str) -> None:
-    assert before(NOW, span) == datetime.fromisoformat(expected)
+    assert subtract_duration(NOW, span) == datetime.fromisoformat(expected)
 
 
 def test_widening_takes_the_named_rules_that_keep_more() -> None:
     own = Policy(last=2, daily=9, weekly=1, within="10d")
     other = Policy(last=5, daily=3, weekly=8, within="1m")
 
-    assert widened(own, other, ["last", "daily", "within"], NOW) == Policy(
+    assert widen_policy(own, other, ["last", "daily", "within"], NOW) == Policy(
         last=5, daily=9, weekly=1, within="1m"
     )
-    assert widened(own, Policy(within="9d"), ["within"], NOW) == own
+    assert widen_policy(own, Policy(within="9d"), ["within"], NOW) == own

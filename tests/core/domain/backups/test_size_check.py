@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.shrink import has_collapsed, has_shrunk, usual_size
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
+from hasteward.domain.backups.size_check import has_collapsed, has_shrunk, usual_size
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
 
 WANTED = SnapshotFilter(type="backup", path="ns/pg/dump.sql")
 

@@ -7,19 +7,19 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.manifest import Manifest, Section
-from hasteward.domain.sizes import (
+from hasteward.domain.backups.sizes import (
     RECORDED_ENTRIES,
     TOTAL,
     SizeLoss,
     Sizes,
-    described,
+    describe_losses,
+    is_fluctuating,
     is_steady,
     losses,
     sizes_of,
-    varies,
     with_largest_entries,
 )
+from hasteward.domain.snapshots.manifest import Manifest, Section
 
 KIB = 1024
 
@@ -116,7 +116,7 @@ def test_a_loss_is_named_once_and_as_exactly_as_possible(
     ],
 )
 def test_a_loss_in_words(loss: SizeLoss, text: str) -> None:
-    assert described([loss]) == text
+    assert describe_losses([loss]) == text
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_a_loss_in_words(loss: SizeLoss, text: str) -> None:
     ],
 )
 def test_a_size_varies_if_it_has_halved_and_come_back(history: list[int], expected: bool) -> None:
-    assert varies(history) is expected
+    assert is_fluctuating(history) is expected
 
 
 @pytest.mark.parametrize(

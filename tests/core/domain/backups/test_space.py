@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
-from hasteward.domain.space import Space, expected_growth, shortage
+from hasteward.domain.backups.space import Space, expected_growth, shortage
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 MIB, GIB = 2**20, 2**30

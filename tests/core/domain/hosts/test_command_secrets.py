@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from hasteward.domain.command_secrets import masked_text, masked_words, secrets_in
+from hasteward.domain.hosts.command_secrets import masked_text, masked_words, secrets_in
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.container import LABEL_PREFIX, Container
+from hasteward.domain.hosts.container import LABEL_PREFIX, Container
 
 
 def of_compose(**labels: str) -> Container:

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.prefix import command_line, host_name, is_place, is_this_machine, place_name, stays_here
+from hasteward.domain.hosts.prefix import (
+    command_line,
+    host_name,
+    is_place,
+    is_this_machine,
+    place_name,
+    stays_here,
+)
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.restores import KeptBy, Restores, last_restore
-from hasteward.domain.selection import Selection
-from hasteward.domain.share import RunSubject, ServerShare
+from hasteward.domain.restore.history import KeptBy, Restores, last_restore
+from hasteward.domain.restore.server_share import RunSubject, ServerShare
+from hasteward.domain.snapshots.selection import Selection
 
 FIRST, SECOND, UNDO = (
     KeptBy("1", "first", undo=False),

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from hasteward import ClusterRef, InvalidInput, KeptData, KeptKind, Refused, require_listed
-from hasteward.domain.kept import Unwanted, discard_plan, still_in_use
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.restore.kept_data import Unwanted, discard_plan, still_in_use
 
 NOW = datetime(2026, 3, 11, tzinfo=UTC)
 CLUSTER = ClusterRef("toy", "db", "box")

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.selection import Selection
-from hasteward.domain.share import RunSubject, ServerShare
+from hasteward.domain.restore.server_share import RunSubject, ServerShare
+from hasteward.domain.snapshots.selection import Selection
 
 BLOG = ServerShare("t/blog", Selection(("blog",)))
 SHOP = ServerShare("t/shop", Selection(("shop",)))

@@ -9,17 +9,17 @@ import pytest
 from made_snapshots import acceptance, at, backup, data, gap, record, with_manifest
 
 from hasteward.domain.events import Gap
-from hasteward.domain.gaps import (
+from hasteward.domain.snapshots.gaps import (
     BackupGap,
     StoredGap,
     accepted_ids,
-    clipped,
     gaps_tag,
     incomplete_gap,
     new_gap,
     stored_gaps,
+    truncate_text,
 )
-from hasteward.domain.snapshot import SnapshotType, entries
+from hasteward.domain.snapshots.listing import SnapshotType, entries
 
 EVENT = Gap(
     "dump.rights", "orders cannot\nbe read", "shop.orders", database="shop", hint="GRANT a;\nGRANT b;"
@@ -59,7 +59,7 @@ def test_a_command_that_cannot_be_stored_exactly_is_left_out(hint: str) -> None:
     [("abcdef", "abcdef"), ("abcdefg", "abcdef…"), ("abcdeé", "abcde…"), ("é\x1b", "é\\x1b")],
 )
 def test_a_text_is_escaped_and_cut_between_characters(text: str, expected: str) -> None:
-    assert clipped(text, 6) == expected
+    assert truncate_text(text, 6) == expected
 
 
 def test_a_gap_is_shown_with_its_acceptance_and_its_last_good_backup() -> None:

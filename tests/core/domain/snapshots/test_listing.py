@@ -11,9 +11,7 @@ from hypothesis import strategies as st
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.manifest import Section, covers
-from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import (
+from hasteward.domain.snapshots.listing import (
     PROOF,
     Snapshot,
     SnapshotEntry,
@@ -25,8 +23,10 @@ from hasteward.domain.snapshot import (
     manifest_path,
     newest_proven,
 )
-from hasteward.domain.tags import selection_tag
-from hasteward.domain.verdict import DrillVerdict, VerdictResult, subject, verdict_path
+from hasteward.domain.snapshots.manifest import Section, covers
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import selection_tag
+from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult, verdict_path, verdict_subject
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
 PATH = "ns/pg/dump.sql"
@@ -227,10 +227,10 @@ def test_a_verdict_is_about_the_data_and_their_manifest_wherever_they_were_copie
     copied = [
         snapshot("new-id", "db/pg/x.sql", "t1", data),
         snapshot("m", manifest_path("db/pg/x.sql"), "t2", replace(data, type=SnapshotType.MANIFEST)),
-        verdict("v2", subject("t1", "t2"), "verified", 2),
-        verdict("v1", subject("t1", "t2"), "differs", 1),
-        verdict("v3", subject("t1", "another manifest"), "differs", 3),
-        verdict("v4", subject("t1", "t2"), "a word of a later version", 4),
+        verdict("v2", verdict_subject("t1", "t2"), "verified", 2),
+        verdict("v1", verdict_subject("t1", "t2"), "differs", 1),
+        verdict("v3", verdict_subject("t1", "another manifest"), "differs", 3),
+        verdict("v4", verdict_subject("t1", "t2"), "a word of a later version", 4),
     ]
 
     (entry,) = entries(copied)
@@ -245,7 +245,7 @@ def test_a_restore_will_take_as_long_as_the_newest_drill_took_by_the_size() -> N
         return [data, snap(number, "manifest", run=str(number), path=manifest_path(path))]
 
     def drilled(number: int, at: int, seconds: str) -> Snapshot:
-        tags = SnapshotTags("toy", "pg", "ns", "verdict", subject=subject(f"t{number}", "t"))
+        tags = SnapshotTags("toy", "pg", "ns", "verdict", subject=verdict_subject(f"t{number}", "t"))
         said = replace(tags, verdict="verified", seconds=seconds)
         return replace(snap(at, "verdict", path=verdict_path(PATH)), tags=said)
 
@@ -277,7 +277,7 @@ def test_a_restore_will_take_as_long_as_the_newest_drill_took_by_the_size() -> N
 
 
 def test_a_verdict_that_names_no_duration_has_none() -> None:
-    tags = SnapshotTags("toy", "pg", "ns", "verdict", subject=subject("t", "t"), verdict="verified")
+    tags = SnapshotTags("toy", "pg", "ns", "verdict", subject=verdict_subject("t", "t"), verdict="verified")
     said = replace(snap(3, "verdict", path=verdict_path(PATH)), tags=tags)
 
     (entry,) = entries([snap(1, run="1"), snap(2, "manifest", run="1", path=manifest_path(PATH)), said])

@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.order import SKEW, follows_tag
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, entries, manifest_path
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, entries, manifest_path
+from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW, follows_tag
 
 TAGS = SnapshotTags("toy", "box", "db", "backup", proof=PROOF)
 
@@ -92,7 +92,7 @@ def test_a_tag_does_not_name_a_snapshot_without_a_run() -> None:
 
 
 def test_a_date_within_the_usual_skew_of_clocks_is_believed() -> None:
-    newest, _ = entries(history(1, 2, recorded=False), at(2) - SKEW)
+    newest, _ = entries(history(1, 2, recorded=False), at(2) - MAX_CLOCK_SKEW)
 
     assert newest.snapshot.id == "2"
 

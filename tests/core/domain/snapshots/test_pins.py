@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 from made_snapshots import PATH, acceptance, at, backup, damage, data, gap, pin_record, record, with_manifest
 
-from hasteward.domain.pins import Pin, in_force
-from hasteward.domain.snapshot import Snapshot, SnapshotType, entries
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
+from hasteward.domain.snapshots.pins import Pin, unexpired_pins
 
 SERIES = {"identity": "uid=a", "selection": "/srv"}
 PINNED = data(3, **SERIES)
@@ -46,7 +46,7 @@ def test_only_accepting_all_of_its_gaps_releases_a_pin() -> None:
     ("days", "today", "expected"), [(1, 4.9, [PIN]), (1, 5, []), (0, 3, []), (10**12, 9000, [PIN])]
 )
 def test_a_pin_is_in_force_for_its_period(days: int, today: float, expected: list[Pin]) -> None:
-    assert in_force([PIN], days, at(today)) == expected
+    assert unexpired_pins([PIN], days, at(today)) == expected
 
 
 def test_a_listing_has_no_released_pin() -> None:

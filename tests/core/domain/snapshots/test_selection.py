@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.capability import DumpLayout
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.tags import inclusions, selection_of, selection_tag, tag_text, text_tag
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.snapshots.tags import inclusions, selection_of, selection_tag, tag_text, text_tag
 
 
 def test_any_name_survives_the_tag() -> None:

@@ -12,11 +12,19 @@ import pytest
 
 from hasteward.builtin.prune.leftovers import leftovers
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain import records, zone
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.series import lineages
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, entries, manifest_path
-from hasteward.domain.tags import SnapshotType, selection_of, selection_tag
+from hasteward.domain import zone
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots import damage
+from hasteward.domain.snapshots.listing import (
+    PROOF,
+    Snapshot,
+    SnapshotFilter,
+    SnapshotTags,
+    entries,
+    manifest_path,
+)
+from hasteward.domain.snapshots.series import lineages
+from hasteward.domain.snapshots.tags import SnapshotType, selection_of, selection_tag
 
 FIRST = datetime(2025, 3, 1, tzinfo=UTC)
 CHECKED = FIRST + timedelta(days=10)
@@ -35,7 +43,7 @@ def record(run: str, verdict: str, hurt: Iterable[str] = (), settles: Iterable[s
         Snapshot(
             f"{run}{place}", CHECKED, "d", SnapshotTags("", "", "", SnapshotType.DAMAGE, run=run, **tags), "t"
         )
-        for place, tags in enumerate(records.record_tags(verdict, hurt, ["3f"], settles))
+        for place, tags in enumerate(damage.record_tags(verdict, hurt, ["3f"], settles))
     ]
 
 
@@ -146,11 +154,11 @@ def test_of_several_predecessors_with_data_the_last_one_counts() -> None:
     made = [backup(name, day, sizes[name], identity=f"system={name}") for day, name in enumerate(sizes)]
 
     assert successors(*made) == successors(*reversed(made)) == {"x": "b"}
-    assert successors(*made, record("r", records.DAMAGED, "b")) == {"x": "a"}
+    assert successors(*made, record("r", damage.DAMAGED, "b")) == {"x": "a"}
 
 
 def test_a_backup_is_damaged_if_its_manifest_is() -> None:
-    made = flat(backup("a", 0), backup("b", 1), record("r", records.DAMAGED, ["of a"]))
+    made = flat(backup("a", 0), backup("b", 1), record("r", damage.DAMAGED, ["of a"]))
 
     assert [(one.snapshot.id, one.damaged) for one in entries(made)] == [("b", False), ("a", True)]
 
@@ -158,23 +166,23 @@ def test_a_backup_is_damaged_if_its_manifest_is() -> None:
 def test_a_damaged_backup_displaces_nothing() -> None:
     made = [backup(name, day) for day, name in enumerate("abcde")]
 
-    assert kept(LAST_TWO, *made, record("r", records.DAMAGED, "de")) == "bcde"
+    assert kept(LAST_TWO, *made, record("r", damage.DAMAGED, "de")) == "bcde"
 
 
 def test_a_backup_that_may_share_the_damage_displaces_no_checked_one() -> None:
     made = [backup(name, day) for day, name in enumerate("abcdef", 7)]
-    found = record("r", records.DAMAGED, "c")
+    found = record("r", damage.DAMAGED, "c")
 
     assert kept(LAST_TWO, *made, found) == "abef"
-    assert kept(LAST_TWO, *made, found, record("s", records.SOUND, settles="r")) == "ef"
+    assert kept(LAST_TWO, *made, found, record("s", damage.SOUND, settles="r")) == "ef"
 
 
 def test_damage_is_known_until_a_check_that_knew_it_settles_it() -> None:
-    first, beside = record("r", records.DAMAGED, "a"), record("s", records.DAMAGED, "b")
-    sound = record("t", records.SOUND, settles="r")
+    first, beside = record("r", damage.DAMAGED, "a"), record("s", damage.DAMAGED, "b")
+    sound = record("t", damage.SOUND, settles="r")
 
-    assert records.known_damage(flat(first, sound)) is None
-    assert records.known_damage(flat(first, beside, sound)) == records.KnownDamage(
+    assert damage.known_damage(flat(first, sound)) is None
+    assert damage.known_damage(flat(first, beside, sound)) == damage.KnownDamage(
         CHECKED, frozenset("s"), frozenset("b"), frozenset({"3f"})
     )
     assert leftovers(flat(first, beside, sound)) == {"r0", "t0"}
@@ -182,21 +190,21 @@ def test_damage_is_known_until_a_check_that_knew_it_settles_it() -> None:
 
 @pytest.mark.parametrize(("count", "settles"), [(0, ["r+s"]), (4000, ["r+s"]), (4001, ["", "r+s"])])
 def test_only_the_last_record_of_a_check_settles(count: int, settles: list[str]) -> None:
-    tags = records.record_tags(records.DAMAGED, map(str, range(count)), ["3f", "0a"], "sr")
+    tags = damage.record_tags(damage.DAMAGED, map(str, range(count)), ["3f", "0a"], "sr")
 
     assert [(one["packs"], one["settles"]) for one in tags] == [("0a+3f", runs) for runs in settles]
 
 
 def test_a_record_without_backups_names_none() -> None:
-    assert records.known_damage(record("r", records.DAMAGED)) == records.KnownDamage(
+    assert damage.known_damage(record("r", damage.DAMAGED)) == damage.KnownDamage(
         CHECKED, frozenset("r"), frozenset(), frozenset({"3f"})
     )
 
 
 def test_damage_to_more_backups_than_one_argument_holds_is_recorded_whole() -> None:
     hurt = {f"{number:012x}" for number in range(12_001)}
-    made = record("s", records.DAMAGED, hurt, settles="r")
-    known = records.known_damage(made)
+    made = record("s", damage.DAMAGED, hurt, settles="r")
+    known = damage.known_damage(made)
 
     assert known is not None
     assert known.hurt == hurt

@@ -12,9 +12,9 @@ import pytest
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import MANIFEST, RepairPlan, RepairRequest
 from hasteward.hookspecs import hookimpl
-from hasteward.kit.admission import Provisions, try_creating
-from hasteward.kit.helperpod import Helper, Mount, Scratch, helper_pod, manifest, start_helper
-from hasteward.pipelines.repair.stopped import triage
+from hasteward.kit.kubernetes.admission import Provisions, try_creating
+from hasteward.kit.kubernetes.helper_pods import Helper, Mount, Scratch, helper_pod, manifest, start_helper
+from hasteward.pipelines.repair.offline_triage import triage
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, Resource
 from hasteward.testing import Approval, ToyEngine, ToyWorld

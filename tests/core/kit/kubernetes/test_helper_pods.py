@@ -13,19 +13,19 @@ import pytest
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, RunFailed
-from hasteward.kit.helperpod import (
+from hasteward.kit.kubernetes.helper_pods import (
     Helper,
     Mount,
     Scratch,
     SecretMount,
+    abandoned_helpers,
     end_helper,
     helper_pod,
     helper_pods,
-    left_helpers,
     manifest,
     start_helper,
 )
-from hasteward.kit.streaming import stream_mark
+from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, PodRef, Resource
 from hasteward.streams.wrapper import READ_MARK, download_argv
@@ -275,7 +275,7 @@ def test_pods_of_dead_runs_on_the_same_cluster_are_found() -> None:
     for name, cluster, run in (("dead", mine, "9999"), ("own", mine, "0123"), ("else", other, "9999")):
         api.add(PODS, of_a_dead_run(name, cluster, run))
 
-    assert left_helpers(context, mine) == ["dead"]
+    assert abandoned_helpers(context, mine) == ["dead"]
 
 
 def test_the_pod_of_a_live_run_is_no_leftover() -> None:
@@ -289,7 +289,7 @@ def test_the_pod_of_a_live_run_is_no_leftover() -> None:
     other = replace(context, run=Run("9999", datetime(2026, 1, 2, tzinfo=UTC)))
 
     with helper_pod(other, "db", replace(HELPER, cluster=mine)):
-        assert left_helpers(context, mine) == []
+        assert abandoned_helpers(context, mine) == []
 
 
 @pytest.mark.parametrize(("phase", "found"), [("Running", []), ("Pending", []), ("Failed", ["dead"])])
@@ -300,7 +300,7 @@ def test_a_pod_without_a_claim_is_left_until_it_has_ended(phase: str, found: lis
     scratch = replace(HELPER, name="dead", cluster=mine, mounts=(), scratch=(Scratch("/scratch", 1),))
     api.add(PODS, manifest("db", scratch, "9999") | {"status": {"phase": phase}})
 
-    assert left_helpers(context, mine) == found
+    assert abandoned_helpers(context, mine) == found
 
 
 def idle_command(interval: str) -> list[str]:

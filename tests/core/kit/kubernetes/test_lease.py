@@ -15,8 +15,8 @@ import pytest
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.kit import lease as lease_module
-from hasteward.kit.lease import held, holder_of, lease_name
+from hasteward.kit.kubernetes import lease as lease_module
+from hasteward.kit.kubernetes.lease import hold_lease, holder_of, lease_name
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import LEASES, ApiUnavailable, Json, Resource
 from hasteward.testing.clock import VirtualClock
@@ -53,7 +53,7 @@ def plant(api: FakeKubernetes, clock: VirtualClock, identity: str) -> Json:
 def test_the_lease_is_acquired_and_released() -> None:
     context, api, _ = world()
 
-    with held(context, CLUSTER):
+    with hold_lease(context, CLUSTER):
         assert "run=aaaaaaaaaaaaaaaa" in holder(api)
 
     assert holder(api) == ""
@@ -62,7 +62,7 @@ def test_the_lease_is_acquired_and_released() -> None:
 def test_the_lease_is_released_when_the_work_fails() -> None:
     context, api, _ = world()
 
-    with pytest.raises(RuntimeError), held(context, CLUSTER):
+    with pytest.raises(RuntimeError), hold_lease(context, CLUSTER):
         raise RuntimeError
 
     assert holder(api) == ""
@@ -72,9 +72,9 @@ def test_a_second_run_is_refused_and_told_who_holds_it() -> None:
     context, _, _ = world()
 
     with (
-        held(context, CLUSTER),
+        hold_lease(context, CLUSTER),
         pytest.raises(Refused, match="run=aaaaaaaaaaaaaaaa") as caught,
-        held(context, CLUSTER),
+        hold_lease(context, CLUSTER),
     ):
         pass
 
@@ -83,11 +83,14 @@ def test_a_second_run_is_refused_and_told_who_holds_it() -> None:
 
 def test_a_holder_that_died_on_this_machine_is_replaced_at_once() -> None:
     context, api, clock = world()
-    code = "import sys; from hasteward.kit.lease import holder_of; sys.stdout.write(holder_of('dead'))"
+    code = (
+        "import sys; from hasteward.kit.kubernetes.lease import holder_of;"
+        " sys.stdout.write(holder_of('dead'))"
+    )
     dead = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     plant(api, clock, dead)
 
-    with held(context, CLUSTER):
+    with hold_lease(context, CLUSTER):
         assert "run=aaaa" in holder(api)
     assert clock.monotonic() == 0
 
@@ -95,7 +98,9 @@ def test_a_holder_that_died_on_this_machine_is_replaced_at_once() -> None:
 def test_a_holder_in_a_container_with_this_hosts_name_is_not_taken_for_dead() -> None:
     """Its process id means nothing outside its PID namespace."""
     context, api, clock = world()
-    code = "from hasteward.kit.lease import holder_of; print(holder_of('live'), flush=True); input()"
+    code = (
+        "from hasteward.kit.kubernetes.lease import holder_of; print(holder_of('live'), flush=True); input()"
+    )
     alone = ["bwrap", "--dev-bind", "/", "/", "--unshare-pid", "--proc", "/proc", "--die-with-parent"]
     with subprocess.Popen(
         [*alone, sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -103,7 +108,7 @@ def test_a_holder_in_a_container_with_this_hosts_name_is_not_taken_for_dead() ->
         assert child.stdout is not None
         plant(api, clock, child.stdout.readline().strip())
 
-        with pytest.raises(Refused, match="run=live"), held(context, CLUSTER):
+        with pytest.raises(Refused, match="run=live"), hold_lease(context, CLUSTER):
             pass
         child.communicate("\n")
 
@@ -113,7 +118,7 @@ def test_a_dead_holder_of_the_first_release_which_names_no_pid_namespace_is_repl
     plant(api, clock, re.sub(r" start=.*", " start=dead", holder_of("old")))
     assert [word.partition("=")[0] for word in holder(api).split()] == ["run", "host", "boot", "pid", "start"]
 
-    with held(context, CLUSTER):
+    with hold_lease(context, CLUSTER):
         assert "run=aaaa" in holder(api)
     assert clock.monotonic() == 0
 
@@ -122,10 +127,10 @@ def test_a_remote_holder_is_trusted_until_the_lease_expires() -> None:
     context, api, clock = world()
     plant(api, clock, "run=x host=elsewhere boot=b pid=1 start=1")
 
-    with pytest.raises(Refused), held(context, CLUSTER):
+    with pytest.raises(Refused), hold_lease(context, CLUSTER):
         pass
     clock.sleep(61)
-    with held(context, CLUSTER):
+    with hold_lease(context, CLUSTER):
         assert "run=aaaa" in holder(api)
     assert clock.monotonic() > 61 + lease_module.RENEW_SECONDS, "it watched for a renewal first"
 
@@ -142,14 +147,14 @@ def test_an_expired_lease_that_is_renewed_while_we_watch_is_left_alone() -> None
         sleep(seconds)
 
     clock.sleep = renew_meanwhile  # type: ignore[method-assign]
-    with pytest.raises(Refused), held(context, CLUSTER):
+    with pytest.raises(Refused), hold_lease(context, CLUSTER):
         pass
 
 
 def test_it_is_renewed_for_as_long_as_the_work_takes() -> None:
     context, api, clock = world()
 
-    with held(context, CLUSTER) as lease:
+    with hold_lease(context, CLUSTER) as lease:
         clock.sleep(10 * lease_module.DURATION_SECONDS)
         lease.check()
         assert api.writes.count("replace leases hasteward-toy-pg") == 40
@@ -166,7 +171,7 @@ def test_work_is_refused_when_the_lease_could_not_be_renewed() -> None:
         if call == "replace leases":
             raise ApiUnavailable("nobody is there")
 
-    with held(context, CLUSTER) as lease:
+    with hold_lease(context, CLUSTER) as lease:
         api.on_call = away
         clock.sleep(lease_module.DURATION_SECONDS)
         lease.check()
@@ -196,7 +201,7 @@ def test_a_renewal_whose_answer_was_lost_does_not_cost_the_lease() -> None:
     context, _, clock = world()
     context = replace(context, kubernetes=LosesResponse())
 
-    with held(context, CLUSTER) as lease:
+    with hold_lease(context, CLUSTER) as lease:
         clock.sleep(10 * lease_module.DURATION_SECONDS)
         lease.check()
 
@@ -204,7 +209,7 @@ def test_a_renewal_whose_answer_was_lost_does_not_cost_the_lease() -> None:
 def test_a_lease_that_another_run_has_taken_is_not_taken_back() -> None:
     context, api, clock = world()
 
-    with held(context, CLUSTER) as lease:
+    with hold_lease(context, CLUSTER) as lease:
         plant(api, clock, "run=x host=elsewhere boot=b pid=1 start=1")
         clock.sleep(lease_module.DURATION_SECONDS + 1)
         with pytest.raises(Refused):
@@ -216,7 +221,7 @@ def test_a_lease_that_another_run_has_taken_is_not_taken_back() -> None:
 def test_work_is_refused_as_soon_as_a_renewal_finds_another_holder() -> None:
     context, api, clock = world()
 
-    with held(context, CLUSTER) as lease:
+    with hold_lease(context, CLUSTER) as lease:
         plant(api, clock, "run=x host=elsewhere boot=b pid=1 start=1")
         clock.sleep(lease_module.RENEW_SECONDS)
         with pytest.raises(Refused, match="another run has taken the Lease") as caught:
@@ -228,7 +233,7 @@ def test_work_is_refused_as_soon_as_a_renewal_finds_another_holder() -> None:
 def test_work_is_refused_after_our_process_stood_still_for_too_long() -> None:
     context, _, clock = world()
 
-    with held(context, CLUSTER) as lease:
+    with hold_lease(context, CLUSTER) as lease:
         clock.freeze(lease_module.DURATION_SECONDS + 1)
         with pytest.raises(Refused) as caught:
             lease.check()
@@ -243,20 +248,23 @@ def test_a_lease_with_an_invalid_date_is_watched_and_then_replaced(written: str 
     body["spec"]["renewTime"] = written
     api.add(LEASES, body)
 
-    with held(context, CLUSTER):
+    with hold_lease(context, CLUSTER):
         assert "run=aaaa" in holder(api)
     assert lease_module.RENEW_SECONDS < clock.monotonic() < lease_module.DURATION_SECONDS
 
 
 def test_a_zombie_holder_counts_as_dead() -> None:
     context, api, clock = world()
-    code = "import sys; from hasteward.kit.lease import holder_of; sys.stdout.write(holder_of('dead'))"
+    code = (
+        "import sys; from hasteward.kit.kubernetes.lease import holder_of;"
+        " sys.stdout.write(holder_of('dead'))"
+    )
     child = subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True)
     assert child.stdout is not None
     plant(api, clock, child.stdout.read())
     try:
         os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)  # a zombie now, and until it is waited for
-        with held(context, CLUSTER):
+        with hold_lease(context, CLUSTER):
             assert "run=aaaa" in holder(api)
         assert clock.monotonic() == 0
     finally:
@@ -277,8 +285,8 @@ def test_the_next_pod_of_a_job_waits_for_the_lease_of_one_that_was_killed(
     clock.sleep(10)
 
     if alive:
-        with pytest.raises(Refused), held(context, CLUSTER):
+        with pytest.raises(Refused), hold_lease(context, CLUSTER):
             pass
     else:
-        with held(context, CLUSTER):
+        with hold_lease(context, CLUSTER):
             assert clock.monotonic() >= lease_module.DURATION_SECONDS

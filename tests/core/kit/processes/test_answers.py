@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward.kit.answers import Answer, split_answers
+from hasteward.kit.processes.answers import Answer, split_answers
 
 
 def test_each_answer_stands_under_its_name_with_its_exit_status() -> None:

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
-from hasteward.kit.orphans import end_orphans
-from hasteward.kit.streaming import download, stream_mark
+from hasteward.kit.processes.orphans import end_orphans
+from hasteward.kit.processes.streaming import download, stream_mark
 from hasteward.pipelines.compare.context import comparison_context
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.host import Host, HostRef, NoHost

@@ -8,8 +8,8 @@ from typing import Any, cast
 import pytest
 
 from hasteward.domain.errors import RunFailed
-from hasteward.domain.manifest import covers
-from hasteward.kit.sections import SectionWriter
+from hasteward.domain.snapshots.manifest import covers
+from hasteward.kit.processes.sections import SectionWriter
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
 

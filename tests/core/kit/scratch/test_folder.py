@@ -16,18 +16,18 @@ import pytest
 from scratch_folders import SERVER, context, is_gone, wait_for
 
 from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
-from hasteward.kit.dead_scratch import remove_dead
-from hasteward.kit.drill import helper_like
-from hasteward.kit.scratch import scratch_folder
-from hasteward.kit.streaming import capture, upload
+from hasteward.kit.processes.streaming import capture, upload
+from hasteward.kit.scratch.cleanup import remove_abandoned_folders
+from hasteward.kit.scratch.drill import helper_like
+from hasteward.kit.scratch.folder import scratch_folder
 from hasteward.ports.drill import DrillOptions
 from hasteward.streams.proof import Algorithm
 
 SUPPORT = Path(__file__).parents[3] / "support"
 HERE = """
 import time
-from hasteward.kit.streaming import capture
-from hasteward.kit.scratch import scratch_folder
+from hasteward.kit.processes.streaming import capture
+from hasteward.kit.scratch.folder import scratch_folder
 from scratch_folders import SERVER, context
 with scratch_folder(context(), "", 1) as quarters:
     capture(context(), quarters.place, ["sh", "-c", SERVER, "sh", quarters.folder])
@@ -74,7 +74,7 @@ def test_a_later_run_removes_what_was_killed_with_its_guard_and_nothing_alive(ro
         assert child.stdout is not None
         folder = Path(child.stdout.readline().decode().strip())
         pid = int((folder / "pid").read_text())
-        remove_dead(later, room)
+        remove_abandoned_folders(later, room)
         for guard in Path(f"/proc/{child.pid}/task/{child.pid}/children").read_text().split():
             os.killpg(int(guard), signal.SIGKILL)
         child.kill()
@@ -96,10 +96,10 @@ def test_a_folder_of_4866807c_stays_as_long_as_its_guard_lives(room: Path) -> No
         folder = Path(child.stdout.readline().strip())
         (folder / "pid").write_text(str(os.getpid()))  # an id that was given out again
         os.utime(folder, (0, 0))
-        remove_dead(context(), room)
+        remove_abandoned_folders(context(), room)
         assert folder.exists()
 
-    remove_dead(context(), room)
+    remove_abandoned_folders(context(), room)
 
     assert ({*room.iterdir()}, (mine / "file").exists()) == ({mine, link}, True)
 

@@ -35,7 +35,7 @@ from hasteward import (
     scratch_command,
     scratch_folder,
 )
-from hasteward.kit.dead_scratch import remove_dead, remove_dead_recoveries
+from hasteward.kit.scratch.cleanup import remove_abandoned_folders, remove_dead_recoveries
 
 HERE = HostRef()
 HELPER = 'setsid sleep 1000 >/dev/null 2>&1 & echo $! >"$1/helper"'
@@ -107,7 +107,7 @@ def test_a_kept_server_runs_until_it_is_discarded(host: HostRef, room: Path, clu
     with running(HostRef((*host.prefix, "env", f"TMPDIR={room}/"))) as location:
         folder = Path(keep_scratch(later, cluster, location))
     pids = processes(folder)
-    remove_dead(later, room)
+    remove_abandoned_folders(later, room)
     remove_dead_recoveries(later, host)
 
     (listed,) = kept_scratch(later, cluster, host)
@@ -145,7 +145,7 @@ def test_a_killed_run_leaves_nothing(host: HostRef, room: Path, *, guard_dies: b
             child.kill()
 
     if guard_dies and host == HERE:
-        remove_dead(context())  # as a backup does
+        remove_abandoned_folders(context())  # as a backup does
     elif guard_dies:
         with scratch_folder(context(), "", 1, beside=host):
             pass

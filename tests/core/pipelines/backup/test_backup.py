@@ -12,11 +12,11 @@ import pytest
 from hasteward import __version__
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed, Unproven
-from hasteward.domain.snapshot import SnapshotFilter, SnapshotTags, SnapshotType
-from hasteward.pipelines.backup import BackupOptions, backup, save
-from hasteward.pipelines.catalog import backups, find
-from hasteward.pipelines.export import export
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotTags, SnapshotType
+from hasteward.pipelines.backup.run import BackupOptions, backup, save_proven
+from hasteward.pipelines.export.run import export
+from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.context import DumpProof
 from hasteward.streams.proof import TRAILER_LENGTH
 from hasteward.testing import ToyWorld
@@ -39,7 +39,7 @@ class Collect:
 
 
 def assert_every_counted_backup_restores(world: Any) -> int:
-    counted = [entry for entry in backups(world.repository, ANY) if entry.proven]
+    counted = [entry for entry in list_backups(world.repository, ANY) if entry.proven]
     for entry in counted:
         output = Collect()
         export(world.context(), world.repository, entry.snapshot.id, ANY, output)
@@ -50,7 +50,7 @@ def assert_every_counted_backup_restores(world: Any) -> int:
 def test_a_backup_is_saved_with_the_tags_and_path_of_the_readme(world: Any, cluster: Any) -> None:
     result = run_backup(world, cluster)
 
-    entry = find(world.repository, "latest", SnapshotFilter(cluster="box"))
+    entry = find_snapshot(world.repository, "latest", SnapshotFilter(cluster="box"))
     assert entry.snapshot.id == result.snapshot
     assert entry.snapshot.path == "db/box/toy.txt"
     assert entry.snapshot.tags.pairs() == [
@@ -106,9 +106,9 @@ def test_an_engine_can_read_the_manifests_of_earlier_backups(world: Any, cluster
 def test_a_diverged_capture_carries_the_ordinal_in_its_path(world: Any, cluster: Any) -> None:
     run_backup(world, cluster, type=SnapshotType.DIVERGED, instance=2)
 
-    assert [entry.snapshot.path for entry in backups(world.repository, SnapshotFilter(type="diverged"))] == [
-        "db/box/2-toy.txt"
-    ]
+    assert [
+        entry.snapshot.path for entry in list_backups(world.repository, SnapshotFilter(type="diverged"))
+    ] == ["db/box/2-toy.txt"]
 
 
 def test_latest_never_resolves_to_a_diverged_capture_of_the_same_second(world: Any, cluster: Any) -> None:
@@ -117,7 +117,10 @@ def test_latest_never_resolves_to_a_diverged_capture_of_the_same_second(world: A
     capture = BackupOptions(type=SnapshotType.DIVERGED, instance=2)
     backup(world.engine, now, cluster, world.repository, capture)
 
-    assert find(world.repository, "latest", SnapshotFilter(type="backup")).snapshot.id == normal.snapshot
+    assert (
+        find_snapshot(world.repository, "latest", SnapshotFilter(type="backup")).snapshot.id
+        == normal.snapshot
+    )
 
 
 def test_the_manifest_is_written_before_the_commit(world: Any, cluster: Any) -> None:
@@ -207,9 +210,9 @@ def test_a_manifest_without_its_data_is_not_a_backup(world: Any, cluster: Any) -
 
     assert [snapshot.tags.type for snapshot in world.repository.listed] == ["manifest"]
     world.repository.on_call = lambda _name: None
-    assert backups(world.repository, ANY) == []
+    assert list_backups(world.repository, ANY) == []
     with pytest.raises(InvalidInput):
-        find(world.repository, "latest", ANY)
+        find_snapshot(world.repository, "latest", ANY)
 
 
 def test_a_store_that_loses_the_manifest_in_mid_dump_ends_the_dump(
@@ -240,7 +243,7 @@ def test_a_store_that_loses_the_manifest_in_mid_dump_ends_the_dump(
     )
     tags = SnapshotTags(engine="toy", cluster="box", namespace="db", type="backup")
     with pytest.raises(RunFailed, match="killed with 0 bytes"):
-        save(world.context(), world.repository, "db/box/toy.txt", tags, produce)
+        save_proven(world.context(), world.repository, "db/box/toy.txt", tags, produce)
 
     assert produced == 3
     assert world.repository.listed == []
@@ -296,7 +299,7 @@ def test_a_dump_far_smaller_than_its_predecessors_is_kept_and_flagged(world: Any
 
     usual = len(whole) + len(b"-- head\n")
     assert (result.shrunk_from, result.size) == (usual, 1619)
-    assert find(world.repository, "latest", ANY).snapshot.id == result.snapshot
+    assert find_snapshot(world.repository, "latest", ANY).snapshot.id == result.snapshot
     said = [event for event in world.reporter.events if getattr(event, "code", "") == "backup.shrunk"]
     assert f"the backup has 1619 bytes, but {usual} are usual" in said[0].text
 

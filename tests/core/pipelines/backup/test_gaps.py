@@ -9,14 +9,14 @@ import pytest
 from nightly_site import LIVE, Site, unreadable, without
 
 from hasteward import Gap
-from hasteward.app.gaps import gap_facts, gaps_of
-from hasteward.builtin.copy.rules import lacking
+from hasteward.app.output.gaps import gap_facts, gaps_of
+from hasteward.builtin.copy.rules import missing_backups
 from hasteward.builtin.prune.leftovers import leftovers
-from hasteward.domain.gaps import MORE, NOT_COMPARED, SHRUNK, split_ids
-from hasteward.domain.history import open_gaps
-from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import SnapshotFilter, SnapshotType
-from hasteward.pipelines.backup import BackupResult
+from hasteward.domain.backups.history import open_gaps
+from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, SHRUNK, split_ids
+from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.backup.run import BackupResult
 
 
 @pytest.fixture
@@ -263,7 +263,7 @@ def test_thousands_of_odd_gaps_fit_and_no_later_one_is_accepted_with_them(site: 
     assert split_ids(gap.id for gap in gaps_of({"gaps": [*facts, "…"]})) == {gap.id for gap in found}
     site.accept()
     assert all(gap.accepted for gap in site.night(*reversed(gaps)).gaps)
-    assert [gap.code for gap in site.night(*gaps[:-1], LIVE).gaps if not gap.accepted] == [MORE]
+    assert [gap.code for gap in site.night(*gaps[:-1], LIVE).gaps if not gap.accepted] == [MORE_GAPS]
 
 
 def test_each_of_many_lost_databases_stays_expected(site: Site) -> None:
@@ -319,6 +319,8 @@ def test_a_copy_without_the_last_good_backup_keeps_the_one_before_and_gets_the_r
     retired = replace(accepted, id="r", tags=replace(accepted.tags, type=SnapshotType.RETIRED))
     site.world.clock.sleep(86400)
 
-    missing, _ = lacking([*target, accepted, retired], target, SnapshotFilter(), site.world.clock.now())
+    missing, _ = missing_backups(
+        [*target, accepted, retired], target, SnapshotFilter(), site.world.clock.now()
+    )
 
     assert [lack.parts for lack in missing] == [(accepted, retired)]

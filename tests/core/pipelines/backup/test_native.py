@@ -9,7 +9,7 @@ import pytest
 from hasteward import hookimpl
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
-from hasteward.pipelines.native import native_backup
+from hasteward.pipelines.backup.native import native_backup
 from hasteward.ports.context import EngineContext, NativeOutcome
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES

@@ -10,9 +10,9 @@ from nightly_site import LIVE, Site, unreadable
 
 from hasteward import Gap
 from hasteward.builtin.backup.manifest_cache import LastManifest
-from hasteward.builtin.copy.rules import lacking
+from hasteward.builtin.copy.rules import missing_backups
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.snapshots.listing import SnapshotFilter
 
 
 @pytest.fixture
@@ -159,10 +159,10 @@ def test_a_copy_keeps_its_own_last_backup_with_the_data(site: Site, only_the_new
     site.prune()
     since = site.entries()[0].snapshot.time if only_the_newest else None
 
-    missing, _ = lacking(site.store.listed, target, SnapshotFilter(), since)
+    missing, _ = missing_backups(site.store.listed, target, SnapshotFilter(), since)
     target += [replace(part, copied=True) for lack in missing for part in lack.parts]
 
-    assert lacking(site.store.listed, target, SnapshotFilter(), since)[0] == []
+    assert missing_backups(site.store.listed, target, SnapshotFilter(), since)[0] == []
     site.store.listed = target
     assert site.prune() == {(copied if only_the_newest else good).snapshot, newest.snapshot}
 

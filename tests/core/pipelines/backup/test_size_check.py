@@ -8,7 +8,7 @@ import pytest
 from nightly_site import Site, without
 
 from hasteward import Gap
-from hasteward.cli.render.gaps import ways_out
+from hasteward.cli.render.gaps import gap_advice
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def test_an_emptied_database_is_named_until_it_is_back(site: Site) -> None:
     )
     assert first.shrunk_from is None
     restore = f"  next: hasteward restore -c box --snapshot {good.snapshot[:8]} --database logs --dry-run"
-    assert restore in ways_out(gap, "-c box")
+    assert restore in gap_advice(gap, "-c box")
     site.databases["logs"] = 10_000
     assert shrunk(site) == []
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from hasteward.domain.plan import Plan
-from hasteward.pipelines.approval import leased_on_approval
+from hasteward.pipelines.common.approval import leased_on_approval
 from hasteward.testing import ToyWorld
 
 

@@ -14,7 +14,7 @@ from hasteward import ObserverSpec, hookimpl
 from hasteward.domain.errors import ExitCode, Refused
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.run import RunInfo, RunOutcome
-from hasteward.pipelines.observing import Observers
+from hasteward.pipelines.common.observers import Observers
 from hasteward.plugins import observer
 
 RUN = RunInfo("0123456789abcdef", "backup", datetime(2026, 1, 1, tzinfo=UTC), "toy", "db", "box")

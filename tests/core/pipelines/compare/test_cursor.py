@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hasteward.pipelines.sections import Cursor
+from hasteward.pipelines.snapshots.sections import ChunkCursor
 
 
 def test_looking_for_more_skips_empty_chunks_and_consumes_nothing() -> None:
-    cursor = Cursor(map(memoryview, [b"", b"ab", b""]))
+    cursor = ChunkCursor(map(memoryview, [b"", b"ab", b""]))
 
     assert cursor.has_more()
     assert b"".join(cursor.take(2)) == b"ab"

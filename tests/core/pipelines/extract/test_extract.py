@@ -13,15 +13,20 @@ from hasteward import Identity, Known, Plan, Unread, hookimpl
 from hasteward.adapters.lineage import StoredLineage
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType
-from hasteward.kit.sections import SectionWriter
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import backups, find
-from hasteward.pipelines.dump_choice import choose, is_capture, wanted_snapshot, wanted_snapshots
-from hasteward.pipelines.escrow import Escrow
-from hasteward.pipelines.export import export
-from hasteward.pipelines.extract import extract
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType
+from hasteward.kit.processes.sections import SectionWriter
+from hasteward.pipelines.backup.escrow import Escrow
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.export.run import export
+from hasteward.pipelines.extract.run import extract
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
+from hasteward.pipelines.snapshots.dump_choice import (
+    choose_dump,
+    dump_and_capture_filters,
+    dump_filter,
+    is_capture,
+)
 from hasteward.ports.context import (
     DumpProof,
     DumpSink,
@@ -64,8 +69,8 @@ class WithInfo(ToyEngine):
 
 
 def meant(world: ToyWorld, reference: str = "latest") -> SnapshotEntry:
-    wanted = wanted_snapshots(ENGINE, ENGINE.layout({}), CLUSTER, 2)
-    return find(world.repository, reference, *wanted)
+    wanted = dump_and_capture_filters(ENGINE, ENGINE.layout({}), CLUSTER, 2)
+    return find_snapshot(world.repository, reference, *wanted)
 
 
 def made(world: ToyWorld) -> SnapshotEntry | None:
@@ -149,7 +154,7 @@ def test_an_engine_that_makes_no_dump_of_files_says_how_to_get_at_them() -> None
     world.clock.sleep(1)
     backup(ENGINE, world.context(), CLUSTER, world.repository, BackupOptions("diverged", 2))  # type: ignore[arg-type]
 
-    newer = choose(unable, world.repository, "latest", ENGINE.layout({}), cluster=CLUSTER, instance=2)
+    newer = choose_dump(unable, world.repository, "latest", ENGINE.layout({}), cluster=CLUSTER, instance=2)
 
     assert not is_capture(ENGINE, newer)
     assert pods(world) == MEMBERS
@@ -198,7 +203,7 @@ def test_the_files_are_selected_if_only_they_are_requested() -> None:
     files = ENGINE.info.capture
     assert files is not None
 
-    assert find(world.repository, "latest", wanted_snapshot(files, CLUSTER, 2)) == capture
+    assert find_snapshot(world.repository, "latest", dump_filter(files, CLUSTER, 2)) == capture
 
 
 def test_a_snapshot_of_another_kind_is_refused_with_the_possible_choices() -> None:
@@ -270,7 +275,7 @@ def test_an_engine_can_prefer_the_dump_of_the_same_run_unless_the_last_commits_a
 
     files = Escrow(engine, context, CLUSTER, world.repository).save(2, "toy.tar", "physical", produce)
     latest = partial(
-        choose, engine, world.repository, "latest", engine.layout({}), cluster=CLUSTER, instance=2
+        choose_dump, engine, world.repository, "latest", engine.layout({}), cluster=CLUSTER, instance=2
     )
 
     assert latest().snapshot.id == dump.snapshot
@@ -283,8 +288,8 @@ def test_an_engine_without_captures_means_dumps_alone() -> None:
     plain = load_engine(WithInfo(capture=None))
     layout = plain.layout({})
 
-    assert wanted_snapshots(plain, layout, CLUSTER, 2) == (wanted_snapshot(layout, CLUSTER, 2),)
-    assert wanted_snapshots(ENGINE, layout, CLUSTER, None) == (wanted_snapshot(layout, CLUSTER, None),)
+    assert dump_and_capture_filters(plain, layout, CLUSTER, 2) == (dump_filter(layout, CLUSTER, 2),)
+    assert dump_and_capture_filters(ENGINE, layout, CLUSTER, None) == (dump_filter(layout, CLUSTER, None),)
 
 
 def _judge(each: Attempt) -> list[str]:
@@ -295,7 +300,7 @@ def _judge(each: Attempt) -> list[str]:
     if pods(world) != MEMBERS and not killed:
         wrong.append(f"{each.fault}: the scratch server stays")
     world.next_run()
-    dumps = [one for one in backups(world.repository, SnapshotFilter(reason="extract")) if one.proven]
+    dumps = [one for one in list_backups(world.repository, SnapshotFilter(reason="extract")) if one.proven]
     if len(dumps) not in ({0, 1} if killed else {0} if each.error else {1}):
         wrong.append(f"{each.fault}: {len(dumps)} dumps count, and it ended with {each.error}")
     found = made(world) if is_capture(ENGINE, meant(world)) else meant(world)

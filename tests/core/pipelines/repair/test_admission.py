@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import Act, RepairPlan, Target, Treatment
 from hasteward.domain.report import Remediation
-from hasteward.pipelines.repair.needs import try_needs
+from hasteward.pipelines.repair.admission import require_admission
 from hasteward.testing import ToyWorld
 
 
@@ -18,6 +18,6 @@ def test_an_argument_that_is_only_named_like_a_manifest_is_not_tried() -> None:
     context = world.context()
     world.on_call = calls.append
 
-    try_needs(context, world.cluster, plan)
+    require_admission(context, world.cluster, plan)
 
     assert calls == []

@@ -9,9 +9,9 @@ import pytest
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.repair import RepairPlan, RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
-from hasteward.pipelines.repair.choices import candidates
-from hasteward.pipelines.repair.decision import Choice, Refusal, Rule
-from hasteward.pipelines.repair.feasible import feasible
+from hasteward.pipelines.repair.choices import candidate_requests
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule, RepairChoice
+from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.run import _with_stop
 from hasteward.ports.context import Depth
 from hasteward.testing import ToyWorld
@@ -31,7 +31,7 @@ def split(world: ToyWorld) -> TriageReport:
 
 
 def test_a_primary_that_serves_is_not_offered_for_a_promotion() -> None:
-    assert list(candidates(split(ToyWorld()))) == [
+    assert list(candidate_requests(split(ToyWorld()))) == [
         RepairRequest(instance=1, force=True),
         RepairRequest(instance=2, force=True),
         RepairRequest(promote=2, force=True),
@@ -47,10 +47,12 @@ def test_a_choice_whose_plan_cannot_be_read_stays_and_after_a_stop_needs_another
     world = ToyWorld()
     engine = world.engine
     monkeypatch.setattr(engine.hooks, "plan", unread)
-    choice = Choice(RepairRequest(instance=2), Target("box-2", 2, Remediation.RESEED, ""), "", "repair -i 2")
-    refusal = Refusal(Rule.DIVERGED, "diverged", "", (choice,))
+    choice = RepairChoice(
+        RepairRequest(instance=2), Target("box-2", 2, Remediation.RESEED, ""), "", "repair -i 2"
+    )
+    refusal = GateRefusal(GateRule.DIVERGED, "diverged", "", (choice,))
 
-    left = feasible(engine, replace(world.context(), depth=Depth.STOP), split(world), refusal)
+    left = with_feasible_choices(engine, replace(world.context(), depth=Depth.STOP), split(world), refusal)
 
     assert left.choices == (replace(choice, command="repair -i 2 --deep=stop"),)
 

@@ -11,7 +11,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import Target
 from hasteward.domain.report import Remediation
-from hasteward.pipelines.escrow import Escrow, steps
+from hasteward.pipelines.backup.escrow import Escrow, plan_steps
 from hasteward.plugins import Engine
 
 CLUSTER = ClusterRef("toy", "db", "box")
@@ -23,7 +23,7 @@ def test_an_engine_that_cannot_dump_cannot_save_before_a_reseed() -> None:
     engine = Engine(EngineInfo("toy", "a toy"), NOBODY, frozenset())
 
     with pytest.raises(Refused, match="cannot dump") as caught:
-        steps(engine, CLUSTER, (TARGET,), wanted=True)
+        plan_steps(engine, CLUSTER, (TARGET,), wanted=True)
 
     assert "--no-escrow" in caught.value.hint
 

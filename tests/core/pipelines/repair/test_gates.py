@@ -12,7 +12,7 @@ import pytest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
-from hasteward.pipelines.repair.decision import Decision, Refusal, Rule
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule, RepairDecision
 from hasteward.pipelines.repair.gates import decide
 
 CLUSTER = ClusterRef("toy", "db", "box")
@@ -42,12 +42,12 @@ def report(*members: Assessment, authority: Authority = Authority.PROVABLE, **fa
     return TriageReport(CLUSTER, authority, "so they say", members, (), **known)
 
 
-def rule_of(found: Decision | Refusal) -> Rule | None:
-    return found.rule if isinstance(found, Refusal) else None
+def rule_of(found: RepairDecision | GateRefusal) -> GateRule | None:
+    return found.rule if isinstance(found, GateRefusal) else None
 
 
-def targets_of(found: Decision | Refusal) -> tuple[Target, ...]:
-    assert isinstance(found, Decision), found
+def targets_of(found: RepairDecision | GateRefusal) -> tuple[Target, ...]:
+    assert isinstance(found, RepairDecision), found
     return found.targets
 
 
@@ -62,7 +62,7 @@ BROKEN = report(member(1), member(2, Remediation.RESEED), member(3))
 def test_undeterminable_is_a_hard_stop_that_nothing_overrides(instance: int | None, force: bool) -> None:
     unknown = report(*BROKEN.assessments, authority=Authority.UNDETERMINABLE)
 
-    assert rule_of(decide(unknown, RepairRequest(instance, force=force))) is Rule.UNDETERMINABLE
+    assert rule_of(decide(unknown, RepairRequest(instance, force=force))) is GateRule.UNDETERMINABLE
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_a_member_in_transition_leads_to_a_retry_of_the_same_command(
 
     found = decide(unknown, RepairRequest())
 
-    assert isinstance(found, Refusal)
+    assert isinstance(found, GateRefusal)
     assert found.hint.startswith(next_command)
 
 
@@ -88,15 +88,15 @@ def test_a_member_in_transition_leads_to_a_retry_of_the_same_command(
 def test_diverged_is_a_hard_stop_for_an_untargeted_repair(force: bool) -> None:
     split = report(member(1), member(2, Remediation.RESEED, SOME), member(3), authority=Authority.DIVERGED)
 
-    assert rule_of(decide(split, RepairRequest(force=force))) is Rule.DIVERGED
+    assert rule_of(decide(split, RepairRequest(force=force))) is GateRule.DIVERGED
 
 
 def test_diverged_and_targeted_needs_force_and_then_a_capture() -> None:
     split = report(member(1), member(2, Remediation.RESEED, SOME), member(3), authority=Authority.DIVERGED)
 
     refusal = decide(split, RepairRequest(2))
-    assert isinstance(refusal, Refusal)
-    assert refusal.rule is Rule.DIVERGED
+    assert isinstance(refusal, GateRefusal)
+    assert refusal.rule is GateRule.DIVERGED
     assert "the branch of box-2, 2 commits after 0/10" in refusal.message
     assert refusal.hint == "hasteward repair -e toy -c box -n db -i 2 --force"
 
@@ -108,14 +108,14 @@ def test_diverged_and_targeted_needs_force_and_then_a_capture() -> None:
 def test_diverged_and_no_other_readable_branch_is_refused() -> None:
     split = report(member(1), member(2, Remediation.RESEED, SOME), authority=Authority.DIVERGED, donors=())
 
-    assert rule_of(decide(split, RepairRequest(2, force=True))) is Rule.ONLY_BRANCH
+    assert rule_of(decide(split, RepairRequest(2, force=True))) is GateRule.ONLY_BRANCH
 
 
 @pytest.mark.parametrize("authority", [Authority.PROVABLE, Authority.DIVERGED, Authority.LEADER_NOT_PRIMARY])
 def test_the_primary_is_never_treated(authority: Authority) -> None:
     broken = report(member(1, Remediation.RESEED), member(2), authority=authority)
 
-    assert rule_of(decide(broken, RepairRequest(1, force=True))) is Rule.PRIMARY
+    assert rule_of(decide(broken, RepairRequest(1, force=True))) is GateRule.PRIMARY
 
 
 def test_a_primary_whose_role_another_member_can_take_is_overwritten_if_it_is_named() -> None:
@@ -152,7 +152,7 @@ def test_a_primary_is_only_overwritten_by_name_and_if_another_member_with_the_la
             switchable=switchable,
         )
         found = decide(known, RepairRequest(instance, force=force))
-        if isinstance(found, Decision) and "box-1" in {target.member for target in found.targets}:
+        if isinstance(found, RepairDecision) and "box-1" in {target.member for target in found.targets}:
             treated += 1
             assert (authority, instance) == (Authority.PROVABLE, 1)
             assert "box-1" in switchable
@@ -171,13 +171,13 @@ def test_the_authority_is_not_overwritten_force_or_not(force: bool) -> None:
         donors=("box-1",),
     )
 
-    assert rule_of(decide(ahead, RepairRequest(2, force=force))) is Rule.AUTHORITY
-    assert rule_of(decide(ahead, RepairRequest(force=force))) is Rule.LEADER_NOT_PRIMARY
+    assert rule_of(decide(ahead, RepairRequest(2, force=force))) is GateRule.AUTHORITY
+    assert rule_of(decide(ahead, RepairRequest(force=force))) is GateRule.LEADER_NOT_PRIMARY
 
 
 def test_a_healthy_member_is_skipped_and_force_treats_it_whole() -> None:
     skipped = decide(BROKEN, RepairRequest(3))
-    assert skipped == Decision((), ("box-3 is healthy; --force overwrites it anyway",))
+    assert skipped == RepairDecision((), ("box-3 is healthy; --force overwrites it anyway",))
 
     (target,) = targets_of(decide(BROKEN, RepairRequest(3, force=True)))
     assert target == Target("box-3", 3, Remediation.RESEED, "--force was given")
@@ -186,8 +186,8 @@ def test_a_healthy_member_is_skipped_and_force_treats_it_whole() -> None:
 def test_no_donor_is_an_abort() -> None:
     alone = report(member(1, Remediation.WAIT), member(2, Remediation.RESEED), donors=())
 
-    assert rule_of(decide(alone, RepairRequest())) is Rule.NO_DONOR
-    assert rule_of(decide(alone, RepairRequest(2, force=True))) is Rule.NO_DONOR
+    assert rule_of(decide(alone, RepairRequest())) is GateRule.NO_DONOR
+    assert rule_of(decide(alone, RepairRequest(2, force=True))) is GateRule.NO_DONOR
 
 
 def test_a_restart_needs_no_donor() -> None:
@@ -217,8 +217,8 @@ def test_a_member_that_recovers_by_itself_is_left_to_it() -> None:
     waiting = report(member(1), member(2, Remediation.WAIT))
     said = ("waiting for box-2: so it is",)
 
-    assert decide(waiting, RepairRequest()) == Decision((), ("box-1 needs no repair",), said)
-    assert decide(waiting, RepairRequest(2)) == Decision((), (), said)
+    assert decide(waiting, RepairRequest()) == RepairDecision((), ("box-1 needs no repair",), said)
+    assert decide(waiting, RepairRequest(2)) == RepairDecision((), (), said)
     assert targets_of(decide(waiting, RepairRequest(2, force=True)))[0].remediation is Remediation.RESEED
 
 
@@ -231,7 +231,7 @@ def test_a_full_primary_gets_space_before_anybody_else_is_repaired(instance: int
 
     assert targets_of(found) == (Target("box-1", 1, Remediation.RELIEF, "so it is"),)
     if instance is None:
-        assert isinstance(found, Decision)
+        assert isinstance(found, RepairDecision)
         assert found.waiting == ("box-2 is left to the next run, unless it recovers: so it is",)
 
 
@@ -240,22 +240,22 @@ def test_a_full_primary_is_never_overwritten_for_the_sake_of_space(authority: Au
     full = report(member(1, Remediation.RELIEF), member(2), authority=authority)
 
     assert targets_of(decide(full, RepairRequest(1)))[0].remediation is Remediation.RELIEF
-    assert rule_of(decide(full, RepairRequest(1, force=True))) is Rule.PRIMARY
+    assert rule_of(decide(full, RepairRequest(1, force=True))) is GateRule.PRIMARY
 
 
 def test_nobody_gets_space_while_it_is_unknown_who_has_the_latest_data() -> None:
     full = report(member(1, Remediation.RELIEF), member(2), authority=Authority.UNDETERMINABLE)
 
-    assert rule_of(decide(full, RepairRequest())) is Rule.UNDETERMINABLE
+    assert rule_of(decide(full, RepairRequest())) is GateRule.UNDETERMINABLE
 
 
 def test_an_unknown_member_number_lists_the_existing_ones() -> None:
     refusal = decide(BROKEN, RepairRequest(9))
 
-    assert isinstance(refusal, Refusal)
-    assert refusal.rule is Rule.UNKNOWN_MEMBER
+    assert isinstance(refusal, GateRefusal)
+    assert refusal.rule is GateRule.UNKNOWN_MEMBER
     assert refusal.message.endswith("it has 1 (box-1), 2 (box-2), 3 (box-3)")
-    assert isinstance(none := decide(report(), RepairRequest(9)), Refusal)
+    assert isinstance(none := decide(report(), RepairRequest(9)), GateRefusal)
     assert none.message.endswith("it has none")
 
 
@@ -269,8 +269,8 @@ def test_no_escrow_is_refused_where_it_would_lose_commits_and_names_the_flag_tha
     split = report(member(1), member(2, Remediation.RESEED, branch), member(3), authority=Authority.DIVERGED)
 
     refusal = decide(split, RepairRequest(2, force=True, escrow=False))
-    assert isinstance(refusal, Refusal)
-    assert refusal.rule is Rule.UNCAPTURED
+    assert isinstance(refusal, GateRefusal)
+    assert refusal.rule is GateRule.UNCAPTURED
     assert refusal.hint == "omit --no-escrow, or confirm the loss with --discard-branch 2"
 
     (target,) = targets_of(decide(split, RepairRequest(2, force=True, escrow=False, discard_branch=2)))
@@ -289,7 +289,7 @@ def test_no_escrow_is_honoured_where_nothing_is_lost() -> None:
 def test_discarding_the_branch_of_somebody_else_is_a_mistake() -> None:
     refusal = decide(BROKEN, RepairRequest(2, discard_branch=3))
 
-    assert rule_of(refusal) is Rule.DISCARD_OTHER
+    assert rule_of(refusal) is GateRule.DISCARD_OTHER
 
 
 LOST = report(
@@ -307,8 +307,8 @@ LOST = report(
 def test_a_lost_majority_needs_a_named_member_and_force(request_: RepairRequest) -> None:
     refusal = decide(LOST, request_)
 
-    assert isinstance(refusal, Refusal)
-    assert refusal.rule is Rule.MAJORITY_LOST
+    assert isinstance(refusal, GateRefusal)
+    assert refusal.rule is GateRule.MAJORITY_LOST
     assert refusal.hint == ("hasteward repair -e toy -c box -n db -i 1 --force")
 
 
@@ -326,9 +326,9 @@ def test_where_a_majority_is_lost_the_survivor_is_captured_and_what_is_lost_is_s
 
 
 def test_with_a_lost_majority_only_the_survivor_continues_and_all_data_is_captured() -> None:
-    assert rule_of(decide(LOST, RepairRequest(2, force=True))) is Rule.SURVIVOR
-    assert rule_of(decide(LOST, RepairRequest(1, force=True, escrow=False))) is Rule.UNCAPTURED
-    assert rule_of(decide(LOST, RepairRequest(1, force=True, discard_branch=1))) is Rule.UNCAPTURED
+    assert rule_of(decide(LOST, RepairRequest(2, force=True))) is GateRule.SURVIVOR
+    assert rule_of(decide(LOST, RepairRequest(1, force=True, escrow=False))) is GateRule.UNCAPTURED
+    assert rule_of(decide(LOST, RepairRequest(1, force=True, discard_branch=1))) is GateRule.UNCAPTURED
 
 
 # --- every state a small cluster can be in ----------------------------------------------------------------
@@ -366,7 +366,7 @@ def test_in_every_state_the_newest_is_safe_and_commits_are_captured_or_given_up_
     for known, request in everything():
         found = decide(known, request)
         checked += 1
-        if isinstance(found, Refusal):
+        if isinstance(found, GateRefusal):
             assert found.message
             assert found.hint
             continue
@@ -407,4 +407,4 @@ def test_less_evidence_never_turns_a_refusal_into_a_repair() -> None:
         hidden = report(
             *known.assessments, authority=Authority.UNDETERMINABLE, newest=known.newest, donors=known.donors
         )
-        assert rule_of(decide(hidden, request)) is Rule.UNDETERMINABLE
+        assert rule_of(decide(hidden, request)) is GateRule.UNDETERMINABLE

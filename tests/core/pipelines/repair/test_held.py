@@ -20,9 +20,9 @@ from hasteward import (
     hookimpl,
     walk,
 )
+from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
-from hasteward.pipelines.repair.unfinished import with_unfinished_repair
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import Fence, handlers

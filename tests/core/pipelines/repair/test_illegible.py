@@ -14,8 +14,8 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
 from hasteward.hookspecs import hookimpl
-from hasteward.pipelines.repair.decision import Decision, Refusal, Rule
-from hasteward.pipelines.repair.feasible import feasible
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule, RepairDecision
+from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.gates import decide
 from hasteward.testing import ToyEngine, ToyWorld
 
@@ -38,15 +38,15 @@ SERVING = report(member(1), member(2, Remediation.RESEED), member(3, Remediation
 DEAD = replace(SERVING, primaries=(), donors=())
 
 
-def refusal(known: TriageReport, request: RepairRequest) -> Refusal:
+def refusal(known: TriageReport, request: RepairRequest) -> GateRefusal:
     found = decide(known, request)
-    assert isinstance(found, Refusal), found
+    assert isinstance(found, GateRefusal), found
     return found
 
 
-def decision(known: TriageReport, request: RepairRequest) -> Decision:
+def decision(known: TriageReport, request: RepairRequest) -> RepairDecision:
     found = decide(known, request)
-    assert isinstance(found, Decision), found
+    assert isinstance(found, RepairDecision), found
     return found
 
 
@@ -58,7 +58,7 @@ def test_without_a_name_and_force_the_choices_are_named_with_what_each_gives_up(
 ) -> None:
     found = refusal(SERVING, request_)
 
-    assert found.rule is Rule.UNDETERMINABLE
+    assert found.rule is GateRule.UNDETERMINABLE
     assert found.hint.splitlines() == [
         f"either overwrite box-3, which gives up {UNKNOWN} (captured first): {REPAIR} -i 3 --force",
         (
@@ -74,7 +74,7 @@ def test_a_dead_cluster_starts_from_the_best_legible_member_or_from_the_illegibl
     assert (first.command, first.target.captures) == (f"{REPAIR} --promote 1 --force", ("box-3",))
     assert (second.target.capture, second.target.captures) == (True, ("box-1", "box-2"))
     behind = refusal(DEAD, RepairRequest(promote=2, force=True))
-    assert (behind.rule, behind.hint) == (Rule.NOT_NEWEST, first.command)
+    assert (behind.rule, behind.hint) == (GateRule.NOT_NEWEST, first.command)
 
 
 def test_an_illegible_member_does_not_block_the_repair_of_another() -> None:
@@ -92,7 +92,7 @@ def test_a_full_primary_gets_space_so_that_there_is_a_donor() -> None:
 
 
 def test_a_number_that_no_member_has_is_named() -> None:
-    assert refusal(SERVING, RepairRequest(9, force=True)).rule is Rule.UNKNOWN_MEMBER
+    assert refusal(SERVING, RepairRequest(9, force=True)).rule is GateRule.UNKNOWN_MEMBER
 
 
 def test_a_choice_that_the_engine_cannot_carry_out_has_the_reason_and_no_command(world: ToyWorld) -> None:
@@ -111,7 +111,7 @@ def test_if_the_engine_can_carry_out_no_choice_its_reason_and_its_hint_are_given
     world.harm("illegible", "box-3")
     found = refusal(DEAD, RepairRequest())
 
-    told = feasible(world.engine, world.context(), DEAD, found)
+    told = with_feasible_choices(world.engine, world.context(), DEAD, found)
 
     assert told.choices == ()
     assert told.message.endswith("; the first member is always the primary")
@@ -182,10 +182,10 @@ def test_in_every_state_only_a_person_decides_and_no_files_are_overwritten_uncap
             assert decision(known, one.request).targets == (one.target,)
             refusal(known, replace(one.request, force=False))
             # After a failed read, the engine reports no member as illegible.
-            assert refusal(replace(known, illegible=()), one.request).rule is Rule.UNDETERMINABLE
+            assert refusal(replace(known, illegible=()), one.request).rule is GateRule.UNDETERMINABLE
         for name in named[1:]:
             found = decide(known, RepairRequest(force=True, **name))
-            for target in () if isinstance(found, Refusal) else found.targets:
+            for target in () if isinstance(found, GateRefusal) else found.targets:
                 decided += 1
                 legible = target.member not in known.illegible
                 if target.remediation is Remediation.PROMOTE:

@@ -13,7 +13,7 @@ import pytest
 from hasteward.domain.events import Warned
 from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
-from hasteward.kit.journal import start
+from hasteward.kit.repair.journal import create_journal
 from hasteward.pipelines.repair.run import repair
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import fence
@@ -106,7 +106,7 @@ def test_ctrl_c_in_any_function_that_writes_the_journal_stays_ctrl_c(cluster: An
     """If a library wraps it in an error of its own, the repair is not undone."""
     target = Target("box-2", 2, Remediation.RESEED, "it is torn")
     records = (Record("run", "job", target, {}, (Entry(fence("box-2")),)),)
-    journal = start(ToyWorld().context(), cluster, records)
+    journal = create_journal(ToyWorld().context(), cluster, records)
     left = 0
 
     def on_call(_frame: object, event: str, _argument: object) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.repair import RepairRequest
-from hasteward.kit.helperpod import Helper, Mount, manifest
+from hasteward.kit.kubernetes.helper_pods import Helper, Mount, manifest
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import PODS

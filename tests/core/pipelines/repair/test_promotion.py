@@ -11,7 +11,7 @@ import pytest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
-from hasteward.pipelines.repair.decision import Decision, Refusal, Rule
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule, RepairDecision
 from hasteward.pipelines.repair.gates import decide
 
 SOME = Branch("2 commits after 0/10", 2)
@@ -29,10 +29,10 @@ def report(authority: Authority, *branches: Branch | None, **facts: Any) -> Tria
     return TriageReport(ClusterRef("toy", "db", "box"), authority, "so they say", members, (), **known)
 
 
-def promote(found: TriageReport, number: int, **flags: Any) -> Target | Rule | None:
+def promote(found: TriageReport, number: int, **flags: Any) -> Target | GateRule | None:
     """The target, the rule that refused, or None if nothing is to be done."""
     decision = decide(found, RepairRequest(promote=number, **flags))
-    if isinstance(decision, Refusal):
+    if isinstance(decision, GateRefusal):
         return decision.rule
     return decision.targets[0] if decision.targets else None
 
@@ -49,20 +49,20 @@ def test_the_member_with_the_latest_data_is_promoted_after_it_was_captured() -> 
 def test_a_member_that_lacks_data_is_never_promoted(force: bool) -> None:
     found = report(Authority.LEADER_NOT_PRIMARY, None, SOME, None)
 
-    assert promote(found, 3, force=force) is Rule.NOT_NEWEST
+    assert promote(found, 3, force=force) is GateRule.NOT_NEWEST
 
 
 def test_the_refusal_of_a_plain_repair_names_the_promotion() -> None:
     refusal = decide(report(Authority.LEADER_NOT_PRIMARY, None, SOME), RepairRequest())
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, GateRefusal)
     assert refusal.hint.endswith(" --promote 2")
 
 
 def test_if_the_members_have_diverged_a_person_chooses_and_the_others_are_captured() -> None:
     found = report(Authority.DIVERGED, SOME, UNCOUNTED, EMPTY, newest=())
 
-    assert promote(found, 2) is Rule.DIVERGED
+    assert promote(found, 2) is GateRule.DIVERGED
     target = promote(found, 2, force=True)
     assert isinstance(target, Target)
     assert target.captures == ("box-1",)
@@ -73,7 +73,7 @@ def test_if_the_members_have_diverged_a_person_chooses_and_the_others_are_captur
 def test_a_promotion_never_goes_without_the_capture(flags: dict[str, Any]) -> None:
     found = report(Authority.DIVERGED, SOME, UNCOUNTED, newest=())
 
-    assert promote(found, 2, force=True, **flags) is Rule.UNCAPTURED
+    assert promote(found, 2, force=True, **flags) is GateRule.UNCAPTURED
 
 
 def test_a_primary_with_the_latest_data_is_left_alone() -> None:
@@ -81,7 +81,7 @@ def test_a_primary_with_the_latest_data_is_left_alone() -> None:
 
 
 def test_a_number_that_no_member_has_is_refused() -> None:
-    assert promote(report(Authority.LEADER_NOT_PRIMARY, None, SOME), 7) is Rule.UNKNOWN_MEMBER
+    assert promote(report(Authority.LEADER_NOT_PRIMARY, None, SOME), 7) is GateRule.UNKNOWN_MEMBER
 
 
 def test_if_nobody_serves_the_member_with_all_data_starts_the_cluster_by_itself() -> None:
@@ -94,7 +94,7 @@ def test_if_nobody_serves_the_member_with_all_data_starts_the_cluster_by_itself(
 
     decision = decide(found, RepairRequest())
 
-    assert isinstance(decision, Decision)
+    assert isinstance(decision, RepairDecision)
     assert [(one.member, one.remediation) for one in decision.targets] == [("box-2", Remediation.BOOTSTRAP)]
 
 
@@ -120,24 +120,24 @@ def test_what_only_others_have_is_captured_before_a_member_starts_the_cluster() 
 
     decision, refusal = decide(found, RepairRequest()), decide(found, RepairRequest(escrow=False))
 
-    assert isinstance(decision, Decision)
+    assert isinstance(decision, RepairDecision)
     assert decision.targets[0].captures == ("box-2",)
     assert UNCOUNTED.text in decision.targets[0].gives_up
-    assert isinstance(refusal, Refusal)
-    assert refusal.rule is Rule.UNCAPTURED
+    assert isinstance(refusal, GateRefusal)
+    assert refusal.rule is GateRule.UNCAPTURED
 
 
 def test_if_nobody_serves_a_promotion_that_gives_something_up_needs_force() -> None:
     found = stopped(Authority.PROVABLE, None, UNCOUNTED, newest=("box-1",))
 
-    assert promote(found, 1) is Rule.DIVERGED
+    assert promote(found, 1) is GateRule.DIVERGED
     assert isinstance(promote(found, 1, force=True), Target)
 
 
 def test_if_nobody_serves_and_all_have_diverged_the_refusal_shows_how_to_choose() -> None:
     refusal = decide(stopped(Authority.DIVERGED, SOME, UNCOUNTED, newest=()), RepairRequest())
 
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, GateRefusal)
     assert [one.request.promote for one in refusal.choices] == [1, 2]
     assert refusal.hint.startswith("either keep the data of box-1, which gives up the branch of box-2, ")
 

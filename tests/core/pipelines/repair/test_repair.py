@@ -11,7 +11,7 @@ import pytest
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import CAPTURE, Act, RepairPlan, RepairRequest, Treatment
-from hasteward.domain.snapshot import entries
+from hasteward.domain.snapshots.listing import entries
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
 

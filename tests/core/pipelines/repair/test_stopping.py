@@ -15,9 +15,9 @@ from hasteward.domain.events import Event, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RepairPlan, RepairRequest, Target, Treatment
 from hasteward.domain.report import Authority, Remediation, TriageReport
+from hasteward.pipelines.repair.offline_triage import plan_harmless_stop
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.pipelines.repair.stopped import plan_harmless_stop
 from hasteward.ports.context import Depth, EngineContext
 from hasteward.testing import Killed, ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import fence

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from killed_repairs import kill_repair
 
-from hasteward.pipelines.repair.unfinished import with_unfinished_repair
+from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.testing import ToyWorld
 
 

@@ -8,7 +8,7 @@ import pytest
 from killed_repairs import kill_repair
 
 from hasteward import ActState, Refused, RepairRequest
-from hasteward.kit.journal import unfinished
+from hasteward.kit.repair.journal import load_journal
 from hasteward.pipelines.repair.unpause import UnpauseResult, unpause
 from hasteward.testing import ToyWorld
 
@@ -28,7 +28,7 @@ def test_a_dry_run_changes_nothing(world: ToyWorld) -> None:
 
 def test_a_treatment_is_undone_and_one_that_had_not_begun_is_dropped(world: ToyWorld) -> None:
     kill_repair(world)
-    journal = unfinished(world.context(), world.cluster)
+    journal = load_journal(world.context(), world.cluster)
     assert journal
     (begun,) = journal.records
     journal.set((begun, replace(begun, entries=begun.entries[-1:])))
@@ -50,7 +50,7 @@ def test_an_engine_that_cannot_end_its_pause_refuses_past_the_point_of_no_return
 
 def test_postponed_acts_stay_in_the_journal(world: ToyWorld) -> None:
     kill_repair(world)
-    journal = unfinished(world.context(), world.cluster)
+    journal = load_journal(world.context(), world.cluster)
     assert journal
     (begun,) = journal.records
     postponed = replace(begun.entries[-1], state=ActState.POSTPONED)

@@ -6,7 +6,7 @@ import pytest
 
 from hasteward import Authority, ClusterRef, Diagnosis, Severity, TriageReport
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.decision import Refusal, Rule
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.gates import decide
 
 
@@ -17,4 +17,6 @@ def test_every_repair_is_refused_with_the_first_remedy(remedies: list[str], hint
     found = tuple(Diagnosis("lag", Severity.WARNING, "it lags", (), remedy) for remedy in remedies)
     report = TriageReport(ClusterRef("toy", "db", "db"), Authority.PROVABLE, "", (), found, unrepaired="why")
 
-    assert decide(report, RepairRequest(instance=1, force=True)) == Refusal(Rule.UNSUPPORTED, "why", hint)
+    assert decide(report, RepairRequest(instance=1, force=True)) == GateRefusal(
+        GateRule.UNSUPPORTED, "why", hint
+    )

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused, Unproven
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.domain.verdict import subject
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.domain.snapshots.verdict import verdict_subject
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository
 
@@ -51,11 +51,11 @@ def test_a_dry_run_changes_nothing(damaged: Any, cluster: Any) -> None:
 
 
 def test_the_plan_says_how_long_it_takes_where_a_drill_has_told(damaged: Any, cluster: Any) -> None:
-    (entry,) = backups(damaged.repository, SnapshotFilter())
+    (entry,) = list_backups(damaged.repository, SnapshotFilter())
     tags = replace(
         entry.snapshot.tags,
         type="verdict",
-        subject=subject(entry.snapshot.tree, entry.manifest_tree),
+        subject=verdict_subject(entry.snapshot.tree, entry.manifest_tree),
         verdict="verified",
         seconds="250",
     )

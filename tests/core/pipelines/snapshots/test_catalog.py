@@ -9,18 +9,18 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain import records
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.report import Authority, TriageReport
-from hasteward.domain.snapshot import SnapshotFilter, SnapshotTags, SnapshotType
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import find, with_selection
-from hasteward.pipelines.export import export
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.repair.stopped import triage
-from hasteward.pipelines.restore import RestoreParameters, restore
-from hasteward.pipelines.sections import StoredSections
+from hasteward.domain.snapshots import damage
+from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotTags, SnapshotType
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.export.run import export
+from hasteward.pipelines.repair.offline_triage import triage
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.snapshots.catalog import find_snapshot, with_selection
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 
 ANY = SnapshotFilter()
@@ -41,7 +41,7 @@ def saved(world: Any, cluster: Any) -> Any:
 
 
 def newest(world: Any) -> Any:
-    return find(world.repository, "latest", ANY)
+    return find_snapshot(world.repository, "latest", ANY)
 
 
 def change_manifest(world: Any, change: Callable[[dict[str, Any]], None]) -> None:
@@ -97,7 +97,7 @@ def test_an_id_that_fits_two_snapshots_is_refused(saved: Any) -> None:
     saved.repository.listed.append(replace(data, id=data.id[:20] + "0" * 44))
 
     with pytest.raises(InvalidInput, match="2 snapshot"):
-        find(saved.repository, data.id[:8], ANY)
+        find_snapshot(saved.repository, data.id[:8], ANY)
 
 
 def test_a_dump_of_another_format_is_refused(saved: Any, cluster: Any) -> None:
@@ -201,12 +201,12 @@ def test_triage_is_the_engines_answer_and_writes_nothing(world: Any, cluster: An
 
 
 def test_the_latest_backup_comes_with_a_warning_if_it_is_newer_than_known_damage(saved: Any) -> None:
-    (tags,) = records.record_tags(records.DAMAGED, (), ["3f"], ())
+    (tags,) = damage.record_tags(damage.DAMAGED, (), ["3f"], ())
     record = SnapshotTags("", "", "", SnapshotType.DAMAGE, run="r", **tags)
     saved.repository.listed.append(replace(newest(saved).snapshot, id="d" * 64, tags=record))
     warnings: list[Any] = []
 
-    find(saved.repository, "latest", ANY, tell=warnings.append)
+    find_snapshot(saved.repository, "latest", ANY, tell=warnings.append)
 
     assert [warning.code for warning in warnings] == ["repository.damaged"]
 

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from hasteward import DumpProof, InvalidInput, Plan, Refused, RestoreOptions, Unproven, Warned, hookimpl
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.backup import BackupOptions, save_dump
-from hasteward.pipelines.dump_choice import choose
-from hasteward.pipelines.export import export
-from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.backup.run import BackupOptions, save_dump
+from hasteward.pipelines.export.run import export
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.snapshots.dump_choice import choose_dump
 from hasteward.testing import ToyWorld
 from hasteward.testing.toy.engine import ToyEngine
 
@@ -53,7 +53,7 @@ def nightly(world: Any, nights: int = 1, **state: tuple[str, ...]) -> str:
 def latest(world: Any, *databases: str) -> str:
     asked = {"databases": databases, "tell": world.reporter.emit, "now": world.clock.now()}
     layout = world.engine.layout({})
-    return choose(
+    return choose_dump(
         world.engine, world.repository, "latest", layout, cluster=world.cluster, instance=None, **asked
     ).snapshot.id
 

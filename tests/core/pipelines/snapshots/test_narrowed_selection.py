@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
-from hasteward.domain.tags import selection_tag
-from hasteward.pipelines.catalog import find
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import selection_tag
+from hasteward.pipelines.snapshots.catalog import find_snapshot
 from hasteward.testing import FakeRepository
 
 ROWS, MORE_ROWS = "!rows:public.log*", "!rows:cache !rows:public.log*"
@@ -27,7 +27,9 @@ def latest(backups: list[Backup], **wanted: Any) -> tuple[int, list[str]]:
         tags = SnapshotTags("toy", "box", "db", "backup", schedule_name=job, selection=tag)
         time = datetime(2026, 1, 1, tzinfo=UTC) + timedelta(days=day)
         listed.append(SnapshotEntry(Snapshot(f"{day:08}", time, "db/box/dump", tags, ""), proven=True))
-    entry = find(FakeRepository(), "latest", SnapshotFilter(**wanted), listed=listed, tell=warnings.append)
+    entry = find_snapshot(
+        FakeRepository(), "latest", SnapshotFilter(**wanted), listed=listed, tell=warnings.append
+    )
     return int(entry.snapshot.id), [warning.text for warning in warnings]
 
 

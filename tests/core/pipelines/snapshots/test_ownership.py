@@ -11,13 +11,13 @@ from hasteward.adapters.lineage import StoredLineage
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Warned
-from hasteward.domain.identity import Identity
 from hasteward.domain.reading import Known
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.domain.snapshots.identity import Identity
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
 from hasteward.testing import ToyEngine, ToyWorld
@@ -110,7 +110,7 @@ def test_a_newer_snapshot_whose_identifiers_cannot_be_compared_is_not_called_ano
 
 def test_the_identity_is_in_the_manifest_and_in_a_tag(shared: Shared) -> None:
     shared.backup("1", PROD)
-    (entry,) = backups(shared.world.repository, SnapshotFilter())
+    (entry,) = list_backups(shared.world.repository, SnapshotFilter())
 
     assert manifest_of(shared.world.repository, entry).identity == {"system": "1"}
     assert "identity=system=1" in entry.snapshot.tags.pairs()

@@ -14,10 +14,10 @@ from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
-from hasteward.kit.journal import journal_name, start
+from hasteward.kit.repair.journal import create_journal, journal_name
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.repair.run import repair
-from hasteward.pipelines.undo import capabilities, needed, undo
+from hasteward.pipelines.undo.run import capabilities, needed_capabilities, undo
 from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiForbidden
@@ -107,7 +107,7 @@ def begin_a_repair(world: ToyWorld) -> str:
     context = world.context()
     target = Target("box-3", 3, Remediation.RESTART, "it is down")
     record = Record(context.run.id, context.run.job, target, {}, (Entry(fence("box-3")),))
-    start(context, world.cluster, (record,))
+    create_journal(context, world.cluster, (record,))
     return context.run.id
 
 
@@ -122,15 +122,17 @@ def test_an_unfinished_repair_comes_before_any_restore() -> None:
 
 def test_where_a_repairs_journal_cannot_be_read_the_rights_to_undo_one_are_asked_for(world: ToyWorld) -> None:
     engine, context = world.engine, world.context()
-    assert needed(engine, context, world.cluster) == (Capability.RESTORE,)
+    assert needed_capabilities(engine, context, world.cluster) == (Capability.RESTORE,)
 
     meta = {"name": journal_name(world.cluster), "namespace": "db"}
     world.kubernetes.add(CONFIG_MAPS, {"metadata": meta, "data": {"journal": "no journal"}})
 
-    assert needed(engine, context, world.cluster) == (Capability.HEAL,)
+    assert needed_capabilities(engine, context, world.cluster) == (Capability.HEAL,)
     on_a_host = replace(context, via=HostRef(("ssh", "host")))
-    assert needed(engine, on_a_host, world.cluster) == (Capability.RESTORE,)
-    assert needed(load_engine(WithoutRestoreUndo()), context, world.cluster) == (Capability.HEAL,)
+    assert needed_capabilities(engine, on_a_host, world.cluster) == (Capability.RESTORE,)
+    assert needed_capabilities(load_engine(WithoutRestoreUndo()), context, world.cluster) == (
+        Capability.HEAL,
+    )
 
 
 @pytest.mark.parametrize(("run", "told"), [("", ["undo.no_repair_seen"]), (f"{2:016x}", [])])

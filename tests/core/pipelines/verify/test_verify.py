@@ -21,10 +21,10 @@ from hasteward.domain.errors import (
     Untried,
 )
 from hasteward.domain.events import Progress, Warned
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.catalog import LATEST_VERIFIED, backups, find
-from hasteward.pipelines.verdict import VerifyResult
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.snapshots.catalog import LATEST_VERIFIED, find_snapshot, list_backups
+from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.plugins import Engine
 from hasteward.testing import Approval, ToyEngine, ToyWorld
 
@@ -46,7 +46,7 @@ def saved(world: ToyWorld) -> ToyWorld:
 
 
 def newest(world: ToyWorld) -> SnapshotEntry:
-    return backups(world.repository, SnapshotFilter())[0]
+    return list_backups(world.repository, SnapshotFilter())[0]
 
 
 def verify(world: ToyWorld) -> VerifyResult:
@@ -169,12 +169,12 @@ def test_bytes_after_the_end_of_the_dump_are_named(world: ToyWorld, *, size_is_l
 def test_the_newest_verified_one_is_not_always_the_newest(world: ToyWorld) -> None:
     first = newest(world)
     with pytest.raises(InvalidInput, match="holds no verified backup"):
-        find(world.repository, LATEST_VERIFIED, SnapshotFilter(type="backup"))
+        find_snapshot(world.repository, LATEST_VERIFIED, SnapshotFilter(type="backup"))
     verify(world)
     world.servers.live = b"a 1\n" * 10 + END
     second = newest(saved(world))
 
-    chosen = find(world.repository, LATEST_VERIFIED, SnapshotFilter(type="backup"))
+    chosen = find_snapshot(world.repository, LATEST_VERIFIED, SnapshotFilter(type="backup"))
 
     assert (chosen.snapshot.id, chosen.verified) == (first.snapshot.id, True)
     assert second.snapshot.id != first.snapshot.id

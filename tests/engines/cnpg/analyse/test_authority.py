@@ -9,13 +9,13 @@ import pytest
 
 from hasteward import Authority, Branch, Known, Unread
 from hasteward_cnpg.analyse.authority import (
+    AuthorityDecision,
     OpenQuestion,
     Standing,
     Uncertainty,
-    Verdict,
-    judge,
+    decide_authority,
+    fork_to_compare,
     leader_of,
-    needs_comparison,
 )
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Standby, Tally, Trouble
 from hasteward_cnpg.facts.lineage import Order, Relation
@@ -46,11 +46,11 @@ def beside_the_primary(standing: Standing) -> dict[str, Standing]:
     return {"pg-1": Standing.REFERENCE, "pg-2": standing}
 
 
-def left_open(question: OpenQuestion, **branches: Branch) -> Verdict:
+def left_open(question: OpenQuestion, **branches: Branch) -> AuthorityDecision:
     """Only if reading pg-2 again cannot help, a person may go on with the others."""
     newest, illegible = (("pg-1",), ("pg-2",)) if question.illegible else ((), ())
     standing = beside_the_primary(Standing.UNKNOWN)
-    return Verdict(
+    return AuthorityDecision(
         Authority.UNDETERMINABLE, question.text, (question,), standing, branches, newest, illegible
     )
 
@@ -74,7 +74,7 @@ def test_a_replica_is_among_the_newest_only_with_every_commit(
 ) -> None:
     newest = ("pg-1", "pg-2") if standing is Standing.COMPLETE else ("pg-1",)
 
-    assert judge(seen(PRIMARY, member)) == Verdict(
+    assert decide_authority(seen(PRIMARY, member)) == AuthorityDecision(
         Authority.PROVABLE, PROVEN, (), beside_the_primary(standing), {}, newest
     )
 
@@ -83,14 +83,14 @@ def test_a_replica_that_refuses_logins_is_behind_if_the_primary_streams_to_it() 
     primary = writer("pg-1", 0x80, standbys=(Standby("pg-2", "streaming", "async", *[None] * 5),))
     closed = replace(down("pg-2", FAILED), troubles=frozenset({Trouble.NO_LOGIN}))
 
-    assert judge(seen(primary, closed)).standing == beside_the_primary(Standing.BEHIND)
-    assert judge(seen(PRIMARY, closed)).standing == beside_the_primary(Standing.UNKNOWN)
+    assert decide_authority(seen(primary, closed)).standing == beside_the_primary(Standing.BEHIND)
+    assert decide_authority(seen(PRIMARY, closed)).standing == beside_the_primary(Standing.UNKNOWN)
 
 
 def test_wal_without_commits_does_not_speak_against_the_primary() -> None:
     branches = {"pg-2": Branch("timeline 1: 0 commits in 16 B of WAL after 0/50", 0)}
 
-    assert judge(seen(PRIMARY, compared(FORMER, 0x50, own=0, lacks=FAILED))) == Verdict(
+    assert decide_authority(seen(PRIMARY, compared(FORMER, 0x50, own=0, lacks=FAILED))) == AuthorityDecision(
         Authority.PROVABLE, PROVEN, (), beside_the_primary(Standing.WITHOUT_COMMITS), branches, ("pg-1",)
     )
 
@@ -99,7 +99,9 @@ def test_wal_without_commits_does_not_speak_against_the_primary() -> None:
 def test_one_commit_outweighs_a_higher_timeline_and_more_wal(end: int, lacks: Any) -> None:
     text = f"pg-2 has 1 commit that pg-1 lacks ({ONE_COMMIT.text})"
 
-    assert judge(seen(writer("pg-1", end, 0x50), compared(FORMER, 0x50, own=1, lacks=lacks))) == Verdict(
+    assert decide_authority(
+        seen(writer("pg-1", end, 0x50), compared(FORMER, 0x50, own=1, lacks=lacks))
+    ) == AuthorityDecision(
         Authority.LEADER_NOT_PRIMARY,
         text,
         (OpenQuestion(Uncertainty.AHEAD, text, "pg-2"),),
@@ -114,7 +116,7 @@ def test_with_one_commit_on_each_side_nobody_is_newest_and_both_branches_are_nam
     text = f"pg-2 has 1 commit that pg-1 lacks ({ONE_COMMIT.text}), and lacks 1 commit that pg-1 has"
     lacked = Branch("timeline 2: 1 commit in 1 B of WAL after 0/50, the last at 03:12", 1)
 
-    assert judge(seen(writer("pg-1", 0x51, 0x50), member)) == Verdict(
+    assert decide_authority(seen(writer("pg-1", 0x51, 0x50), member)) == AuthorityDecision(
         Authority.DIVERGED,
         text,
         (OpenQuestion(Uncertainty.DIVERGED, text, "pg-2"),),
@@ -127,7 +129,7 @@ def test_with_one_commit_on_each_side_nobody_is_newest_and_both_branches_are_nam
 def test_the_branch_of_the_primary_is_the_most_that_a_promotion_can_cost() -> None:
     earlier = compared(stopped("pg-3", 0x60, 0x40), 0x40, own=1, lacks=5)
 
-    verdict = judge(seen(PRIMARY, compared(FORMER, 0x50, own=1, lacks=2), earlier))
+    verdict = decide_authority(seen(PRIMARY, compared(FORMER, 0x50, own=1, lacks=2), earlier))
 
     assert verdict.branches["pg-1"] == Branch("timeline 2: 5 commits in 64 B of WAL after 0/40", 5)
     assert [part.split()[0] for part in verdict.reason.split("; ")] == ["pg-2", "pg-3"]
@@ -161,7 +163,7 @@ UNLIKE = "it and pg-1 have the same timelines up to 0/70 but different WAL; wher
 def test_positions_prove_nothing_without_the_wal(member: MemberEvidence, why: str, for_good: bool) -> None:
     question = OpenQuestion(Uncertainty.NOT_COMPARED, f"unknown for pg-2: {why}", "pg-2", for_good)
 
-    assert judge(seen(PRIMARY, member)) == left_open(question)
+    assert decide_authority(seen(PRIMARY, member)) == left_open(question)
 
 
 @pytest.mark.parametrize("lacks", [FAILED, RECYCLED])
@@ -169,7 +171,7 @@ def test_a_member_is_not_ahead_while_the_commits_of_the_primary_are_not_counted(
     text = f"unknown for pg-2: the commits of pg-1 {PAST}: {lacks.reason}"
     question = OpenQuestion(Uncertainty.NOT_COMPARED, text, "pg-2", lacks is RECYCLED)
 
-    verdict = judge(seen(writer("pg-1", 0x51, 0x50), compared(FORMER, 0x50, own=1, lacks=lacks)))
+    verdict = decide_authority(seen(writer("pg-1", 0x51, 0x50), compared(FORMER, 0x50, own=1, lacks=lacks)))
 
     assert verdict == left_open(question, **{"pg-2": ONE_COMMIT})
 
@@ -177,7 +179,7 @@ def test_a_member_is_not_ahead_while_the_commits_of_the_primary_are_not_counted(
 def test_a_standby_of_another_cluster_is_not_taken_for_a_replica() -> None:
     text = "pg-2 has another system identifier (8, the primary 7)"
 
-    assert judge(seen(PRIMARY, standby("pg-2", 0x80, 0x50, system_id="8"))) == left_open(
+    assert decide_authority(seen(PRIMARY, standby("pg-2", 0x80, 0x50, system_id="8"))) == left_open(
         OpenQuestion(Uncertainty.OTHER_SYSTEM, text, "pg-2", illegible=True)
     )
 
@@ -197,14 +199,14 @@ def test_an_unread_member_counts_as_down_only_by_its_pod(
     """A restore can be forced past members that are down, and past no others."""
     question = OpenQuestion(kind, f"pg-2 could not be read ({why}); {MAY_HAVE}", "pg-2")
 
-    assert judge(seen(PRIMARY, replace(down("pg-2", FAILED), **facts))) == left_open(question)
+    assert decide_authority(seen(PRIMARY, replace(down("pg-2", FAILED), **facts))) == left_open(question)
 
 
 def test_one_failed_read_keeps_a_person_from_going_on_without_an_illegible_member() -> None:
     illegible = standby("pg-2", 0, 0x50, received=None)
 
-    assert judge(seen(PRIMARY, illegible)).illegible == ("pg-2",)
-    verdict = judge(seen(PRIMARY, illegible, down("pg-3", FAILED)))
+    assert decide_authority(seen(PRIMARY, illegible)).illegible == ("pg-2",)
+    verdict = decide_authority(seen(PRIMARY, illegible, down("pg-3", FAILED)))
     assert (verdict.illegible, verdict.newest) == ((), ())
 
 
@@ -224,7 +226,7 @@ def test_of_two_members_that_are_ahead_one_must_have_all_commits_of_the_other(
     more_commits = compared(stopped("pg-3", 0x70, 0x60), 0x50, own=3)
     evidence = seen(writer("pg-1", 0x50), more_wal, more_commits)
 
-    verdict = judge(evidence)
+    verdict = decide_authority(evidence)
 
     assert (verdict.authority, verdict.newest, leader_of(evidence)) == (authority, newest, more_commits)
 
@@ -232,7 +234,10 @@ def test_of_two_members_that_are_ahead_one_must_have_all_commits_of_the_other(
 def test_members_that_are_ahead_by_the_same_commits_are_both_newest() -> None:
     twin = compared(compared(stopped("pg-3", 0x60), 0x50, own=1), 0x60, to="pg-2")
 
-    assert judge(seen(writer("pg-1", 0x50), compared(FORMER, 0x50, own=1), twin)).newest == ("pg-2", "pg-3")
+    assert decide_authority(seen(writer("pg-1", 0x50), compared(FORMER, 0x50, own=1), twin)).newest == (
+        "pg-2",
+        "pg-3",
+    )
 
 
 @pytest.mark.parametrize(
@@ -243,10 +248,10 @@ def test_several_writers_are_named_first_even_before_they_commit(count: int, tex
     others = [compared(writer(f"pg-{number}", 0x60), 0x50, own=0) for number in range(2, count + 1)]
     question = OpenQuestion(Uncertainty.TWO_PRIMARIES, text)
 
-    verdict = judge(seen(PRIMARY, *others))
+    verdict = decide_authority(seen(PRIMARY, *others))
 
     assert (verdict.authority, verdict.questions) == (Authority.PROVABLE, (question,))
-    assert judge(seen(PRIMARY, *others, down("pg-4", FAILED))).reason.startswith(f"{text}; pg-4")
+    assert decide_authority(seen(PRIMARY, *others, down("pg-4", FAILED))).reason.startswith(f"{text}; pg-4")
 
 
 SWITCHING = "a switchover is in progress: currentPrimary is pg-1, targetPrimary"
@@ -279,7 +284,7 @@ NO_DATA = "the data of pg-1, which the Cluster names as its primary, could not b
 def test_nobody_is_newest_unless_the_members_and_their_primary_are_known(
     evidence: Evidence, kind: str, text: str, member: str
 ) -> None:
-    verdict = judge(evidence)
+    verdict = decide_authority(evidence)
 
     assert verdict.questions == (OpenQuestion(Uncertainty(kind), text, member),)
     assert (verdict.authority, verdict.newest, verdict.branches) == (Authority.UNDETERMINABLE, (), {})
@@ -289,7 +294,7 @@ def test_nobody_is_newest_unless_the_members_and_their_primary_are_known(
 def test_beside_an_illegible_primary_all_data_of_a_member_may_be_its_own() -> None:
     others = (BEHIND, down("pg-3", NOTHING), replace(down("pg-4", FAILED), seeding="a Job"))
 
-    verdict = judge(seen(down("pg-1", RECYCLED), *others))
+    verdict = decide_authority(seen(down("pg-1", RECYCLED), *others))
 
     assert (verdict.authority, verdict.illegible, verdict.newest) == (Authority.UNDETERMINABLE, ("pg-1",), ())
     assert verdict.reason == "pg-1 could not be read (WAL is recycled)"
@@ -305,7 +310,7 @@ def test_beside_an_illegible_primary_all_data_of_a_member_may_be_its_own() -> No
 def test_wal_is_read_only_where_it_can_decide() -> None:
     foreign, unread = writer("pg-2", 0x60, system_id="8"), writer("pg-3", 0x60, ancestors=None)
 
-    assert needs_comparison(FORMER, PRIMARY) == Relation(Order.DIVERGED, Lsn(0x50), 0x10, 0x30)
-    assert needs_comparison(FORMER, unread) is None
+    assert fork_to_compare(FORMER, PRIMARY) == Relation(Order.DIVERGED, Lsn(0x50), 0x10, 0x30)
+    assert fork_to_compare(FORMER, unread) is None
     for member in (PRIMARY, standby("pg-2", 0x70, 0x50), foreign, unread):
-        assert needs_comparison(member, PRIMARY) is None
+        assert fork_to_compare(member, PRIMARY) is None

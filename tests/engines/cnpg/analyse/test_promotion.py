@@ -7,8 +7,13 @@ from typing import Any
 
 import pytest
 
-from hasteward_cnpg.analyse.authority import judge
-from hasteward_cnpg.analyse.promotion import better_candidate, highest_timeline, not_promotable, rewind_point
+from hasteward_cnpg.analyse.authority import decide_authority
+from hasteward_cnpg.analyse.promotion import (
+    better_candidate,
+    highest_timeline,
+    rewind_point,
+    why_not_promotable,
+)
 from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
 
 from tests.engines.cnpg.support.wal_evidence import (
@@ -30,38 +35,40 @@ DIVERGED = compared(FORMER, 0x50, own=1, lacks=2)
 
 
 def test_no_capture_makes_up_for_a_failed_read() -> None:
-    verdict = judge(seen(PRIMARY, down("pg-2", FAILED)))
+    verdict = decide_authority(seen(PRIMARY, down("pg-2", FAILED)))
 
-    assert not_promotable(verdict, "pg-1", ["pg-2"]) == verdict.reason
+    assert why_not_promotable(verdict, "pg-1", ["pg-2"]) == verdict.reason
 
 
 def test_where_one_member_has_every_commit_no_other_is_promoted() -> None:
-    verdict = judge(seen(PRIMARY, compared(FORMER, 0x50, own=1, lacks=0)))
+    verdict = decide_authority(seen(PRIMARY, compared(FORMER, 0x50, own=1, lacks=0)))
 
-    assert not_promotable(verdict, "pg-2", []) == ""
-    assert not_promotable(verdict, "pg-1", ["pg-2"]) == f"it does not have the latest data: {verdict.reason}"
+    assert why_not_promotable(verdict, "pg-2", []) == ""
+    assert (
+        why_not_promotable(verdict, "pg-1", ["pg-2"]) == f"it does not have the latest data: {verdict.reason}"
+    )
 
 
 def test_after_a_split_every_other_branch_with_commits_is_captured() -> None:
-    verdict = judge(seen(PRIMARY, DIVERGED, REPLICA, compared(stopped("pg-4", 0x58), 0x50, own=0)))
+    verdict = decide_authority(seen(PRIMARY, DIVERGED, REPLICA, compared(stopped("pg-4", 0x58), 0x50, own=0)))
     first, second = (
         f"{name} has commits that would be lost ({verdict.branches[name].text})" for name in ("pg-1", "pg-2")
     )
 
-    assert not_promotable(verdict, "pg-2", ["pg-1"]) == ""
-    assert not_promotable(verdict, "pg-2", []) == first
-    assert not_promotable(verdict, "pg-3", []) == f"{second}; {first}"
+    assert why_not_promotable(verdict, "pg-2", ["pg-1"]) == ""
+    assert why_not_promotable(verdict, "pg-2", []) == first
+    assert why_not_promotable(verdict, "pg-3", []) == f"{second}; {first}"
 
 
 @pytest.mark.parametrize(("member", "at_stake"), [("pg-1", "pg-2"), ("pg-2", "pg-1"), ("pg-3", "pg-1, pg-2")])
 def test_beside_an_illegible_member_all_are_captured_who_may_have_more(member: str, at_stake: str) -> None:
-    verdict = judge(seen(PRIMARY, down("pg-2", RECYCLED), REPLICA))
+    verdict = decide_authority(seen(PRIMARY, down("pg-2", RECYCLED), REPLICA))
 
     assert (
-        not_promotable(verdict, member, [])
+        why_not_promotable(verdict, member, [])
         == f"{at_stake} may have commits that would be lost: {verdict.reason}"
     )
-    assert not_promotable(verdict, member, at_stake.split(", ")) == ""
+    assert why_not_promotable(verdict, member, at_stake.split(", ")) == ""
 
 
 def test_the_new_timeline_is_above_that_of_every_member() -> None:
@@ -130,11 +137,11 @@ def test_a_standby_is_behind_a_sound_member_whose_wal_continues_its_own(
 ) -> None:
     evidence = seen(down("pg-1", RECYCLED), member, other)
 
-    assert better_candidate(evidence, judge(evidence), member) == better
+    assert better_candidate(evidence, decide_authority(evidence), member) == better
 
 
 def test_a_standby_with_every_commit_is_behind_nobody() -> None:
     complete = compared(stopped("pg-2", 0x70, 0x50), 0x70, lacks=0)
     evidence = seen(PRIMARY, complete)
 
-    assert better_candidate(evidence, judge(evidence), complete) == ""
+    assert better_candidate(evidence, decide_authority(evidence), complete) == ""

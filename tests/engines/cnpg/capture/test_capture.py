@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from hasteward.domain.errors import Refused, RunFailed, Unproven
-from hasteward.domain.manifest import covers
+from hasteward.domain.snapshots.manifest import covers
 from hasteward.ports.context import DumpProof
 from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.capture import capture_pgdata
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.resources import pod_of
 
 from tests.engines.cnpg.support.cnpg_kit import (
@@ -32,7 +32,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
-HERE = Place(pod_of(CLUSTER, "pg-2"), "")
+HERE = DataLocation(pod_of(CLUSTER, "pg-2"), "")
 
 
 @pytest.fixture

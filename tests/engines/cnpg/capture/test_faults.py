@@ -8,15 +8,15 @@ from dataclasses import dataclass, field
 import pytest
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.escrow import Escrow
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.backup.escrow import Escrow
+from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
 from hasteward.testing.conformance.base import Attempt, everything
 from hasteward.testing.faults import Killed
 from hasteward_cnpg.capture import save_pgdata
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
 
@@ -83,13 +83,13 @@ def world() -> World:
 def captured(one: World) -> str:
     context = one.context()
     captures = Escrow(ENGINE, context, CLUSTER, one.repository)
-    place = Place(HELPER, DATA_DIRECTORY)
+    place = DataLocation(HELPER, DATA_DIRECTORY)
     return save_pgdata(context, CLUSTER, captures, member="pg-2", ordinal=2, place=place)
 
 
 def kept(one: World) -> list[bytes]:
     """The content of the proven captures, without their leading note."""
-    found = [entry.snapshot for entry in backups(one.repository, SnapshotFilter()) if entry.proven]
+    found = [entry.snapshot for entry in list_backups(one.repository, SnapshotFilter()) if entry.proven]
     return [one.repository.files[snapshot.id].partition(b"every")[2] for snapshot in found]
 
 

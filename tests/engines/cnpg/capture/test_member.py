@@ -6,9 +6,9 @@ import pytest
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.snapshot import SnapshotType
-from hasteward.pipelines.backup import BackupOptions, BackupResult
-from hasteward.pipelines.member import save_member
+from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.pipelines.backup.member import save_member
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult
 from hasteward.plugins import Engine
 from hasteward_cnpg.plugin import plugin
 

@@ -10,14 +10,14 @@ import pytest
 
 from hasteward.domain.reading import Absent, Known, Unread
 from hasteward.ports.kubernetes import PodRef
-from hasteward_cnpg.collect.files import Place, read_checksum, read_files, read_tally
+from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally
 from hasteward_cnpg.evidence import UNREADABLE, Fork, Lsn, Position
 from hasteward_cnpg.facts.files import (
     Presence,
-    Start,
+    WalStart,
     parse_control,
     parse_end,
-    parse_look,
+    parse_inspection,
     record_end,
     segment_name,
     segment_start,
@@ -27,7 +27,7 @@ from hasteward_cnpg.facts.files import (
 from tests.engines.cnpg.support.cnpg_kit import LocalKubernetes, Server, context_for, run
 
 SEGMENT = 16 * 1024 * 1024
-OWN = Place(PodRef("db", "pg-1", "postgres"), "")
+OWN = DataLocation(PodRef("db", "pg-1", "postgres"), "")
 
 
 @pytest.fixture
@@ -177,7 +177,7 @@ def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
         first, second, third = (
             read_checksum(
                 context,
-                Place(PodRef("db", name, "postgres"), ""),
+                DataLocation(PodRef("db", name, "postgres"), ""),
                 Position(1, Lsn(1 << 30), ()),
                 fork,
                 SEGMENT,
@@ -187,7 +187,11 @@ def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
         shutil.rmtree(copy.data / "pg_wal")
         (copy.data / "pg_wal").mkdir()
         gone = read_checksum(
-            context, Place(PodRef("db", "pg-2", "postgres"), ""), Position(1, Lsn(1 << 30), ()), fork, SEGMENT
+            context,
+            DataLocation(PodRef("db", "pg-2", "postgres"), ""),
+            Position(1, Lsn(1 << 30), ()),
+            fork,
+            SEGMENT,
         )
     finally:
         copy.remove()
@@ -237,7 +241,7 @@ def test_files_of_a_running_server_are_not_read(crashed: tuple[LocalKubernetes, 
 
 # --- parsing ---
 
-START = Start(1, Lsn(0x1000000), ())
+START = WalStart(1, Lsn(0x1000000), ())
 SECOND = "000000010000000000000001"
 
 
@@ -290,9 +294,11 @@ def test_an_unknown_message_gives_no_end_of_wal(words: str) -> None:
 
 def test_truncated_output_is_rejected() -> None:
     with pytest.raises(ValueError, match="is incomplete"):
-        parse_look("@@presence\nthere\n")
+        parse_inspection("@@presence\nthere\n")
 
-    look = parse_look("@@presence\nthere\n@@server\ngone\n@@history 0000000A.history\n1\t0/50\tx\n@@end\n")
+    look = parse_inspection(
+        "@@presence\nthere\n@@server\ngone\n@@history 0000000A.history\n1\t0/50\tx\n@@end\n"
+    )
     assert (look.presence, look.running, dict(look.histories)) == (Presence.THERE, False, {10: "1\t0/50\tx"})
 
 

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
-from hasteward.builtin.triage.request import data_of
+from hasteward.builtin.operator.health.auto_repair import Observation, TriageHistory, decide_repair
+from hasteward.builtin.triage.request import triage_data
 from hasteward.ports.context import Depth
 from hasteward_cnpg.plugin import plugin
 
@@ -20,10 +20,10 @@ NOW = datetime(2026, 3, 1, tzinfo=UTC)
 @pytest.mark.parametrize("state", heal_kit.SICK)
 def test_every_persistently_broken_member_but_a_diverged_one_is_repaired(state: str) -> None:
     world = heal_kit.make(state)[1]
-    found = data_of(plugin.triage(replace(world.context(), depth=Depth.PLAIN), heal_kit.CLUSTER))
+    found = triage_data(plugin.triage(replace(world.context(), depth=Depth.PLAIN), heal_kit.CLUSTER))
     history = None
     for minute in (0, 3, 6):
-        history = History.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
+        history = TriageHistory.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
     assert history is not None
 
     decision = decide_repair(history, (), now=history.last.time, scheduled=NOW + timedelta(days=1))

@@ -12,7 +12,7 @@ from hasteward import (
     RepairRequest,
     testing,
 )
-from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.testing.faults import Killed
 from hasteward.testing.streams import Loss, StreamFault
@@ -91,7 +91,7 @@ def test_the_pause_can_be_ended_once_the_claims_are_deleted() -> None:
 
 def test_commits_of_its_own_need_a_decision_and_are_captured() -> None:
     truth, world = promote_kit.make(WITH_COMMITS)
-    findings = advised(ENGINE, world.context(), world.triage(ENGINE)).diagnoses
+    findings = with_advice(ENGINE, world.context(), world.triage(ENGINE)).diagnoses
     (advice,) = [finding.remedy for finding in findings if finding.remedy]
     assert f"{REPAIR} -i 3 --force" in advice
     with pytest.raises(Refused, match="diverged"):

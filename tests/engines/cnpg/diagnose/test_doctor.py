@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward import Check, Verdict, testing
+from hasteward import Check, CheckStatus, testing
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
 from hasteward_cnpg.plugin import plugin
@@ -29,7 +29,7 @@ def checked(world: testing.World) -> dict[str, Check]:
 def test_a_cluster_that_is_well_is_ready() -> None:
     found = checked(heal_kit.make()[1])
 
-    assert (found["operator"].verdict, found["capacity"].verdict) == (Verdict.OK, Verdict.OK)
+    assert (found["operator"].verdict, found["capacity"].verdict) == (CheckStatus.OK, CheckStatus.OK)
     assert found["operator"].what.startswith("CloudNativePG 1.")
 
 
@@ -40,7 +40,7 @@ def test_paused_reconciliation_is_reported() -> None:
 
     found = checked(world)["operator"]
 
-    assert found.verdict is Verdict.WARNING
+    assert found.verdict is CheckStatus.WARNING
     assert found.remedy.endswith("cnpg.io/reconciliationLoop-")
 
 
@@ -50,5 +50,5 @@ def test_a_volume_without_room_for_a_restore_is_named_before_there_is_an_acciden
 
     found = checked(world)["capacity"]
 
-    assert found.verdict is Verdict.WARNING
+    assert found.verdict is CheckStatus.WARNING
     assert "has 10 MiB free" in found.what

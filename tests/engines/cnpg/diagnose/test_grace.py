@@ -10,7 +10,7 @@ import pytest
 
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, Severity, TriageReport
-from hasteward_cnpg.analyse.grace import advanced, in_transition, recovery_reason
+from hasteward_cnpg.analyse.grace import has_advanced, members_in_transition, recovery_reason
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import (
     ClaimState,
@@ -30,7 +30,7 @@ from hasteward_cnpg.evidence import (
     Tally,
     Trouble,
 )
-from hasteward_cnpg.facts.objects import parse_volumes, seeding_job, unplaced_job
+from hasteward_cnpg.facts.objects import describe_seeding, parse_volumes, unschedulable_seeding_pod
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER
 from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at
@@ -205,14 +205,18 @@ def test_a_volume_that_a_job_fills_is_no_member_that_holds_data() -> None:
         "status": {"phase": "Running"},
     }
     seeding = second(
-        None, Absent("no pod"), files=Unread("being made"), comparisons=(), seeding=seeding_job("pg-2", [job])
+        None,
+        Absent("no pod"),
+        files=Unread("being made"),
+        comparisons=(),
+        seeding=describe_seeding("pg-2", [job]),
     )
     found, assessed = told(seen(seeding))
 
     assert (found.authority, assessed.remediation) == (Authority.PROVABLE, Remediation.WAIT)
     assert assessed.reason == "its operator is seeding it (pod pg-2-join-x7 is Running)"
     assert [(one.id, one.severity) for one in found.diagnoses] == [("cnpg-member-returning", Severity.INFO)]
-    assert "no pod of the Job runs" in seeding_job("pg-3", [job])
+    assert "no pod of the Job runs" in describe_seeding("pg-3", [job])
 
 
 def test_nobody_waits_for_a_pod_that_a_paused_operator_does_not_create() -> None:
@@ -232,8 +236,8 @@ def test_a_job_that_finds_no_node_is_not_said_to_seed() -> None:
         Absent("no pod"),
         files=Unread("being made"),
         comparisons=(),
-        seeding=seeding_job("pg-2", jobs),
-        unplaced_job=unplaced_job("pg-2", jobs),
+        seeding=describe_seeding("pg-2", jobs),
+        unplaced_job=unschedulable_seeding_pod("pg-2", jobs),
     )
 
     found, assessed = told(seen(waiting))
@@ -261,22 +265,24 @@ def test_a_hibernated_cluster_is_reported_as_such_and_no_member_as_down() -> Non
 
 
 def test_only_transient_states_are_checked_again() -> None:
-    assert in_transition(seen(second(replace(LOOSE, uptime=3600.0))))
-    assert in_transition(seen(second(None, Absent("no pod"))))
-    assert not in_transition(seen(second(STREAMS)))
-    assert not in_transition(
+    assert members_in_transition(seen(second(replace(LOOSE, uptime=3600.0))))
+    assert members_in_transition(seen(second(None, Absent("no pod"))))
+    assert not members_in_transition(seen(second(STREAMS)))
+    assert not members_in_transition(
         seen(second(replace(LOOSE, uptime=3600.0), troubles=frozenset({Trouble.WAL_REMOVED})))
     )
-    assert not in_transition(seen(second(None, Absent("no pod")), replace(FACTS, hibernated=True)))
-    assert not in_transition(seen(second(None, Known(replace(UP, container=ContainerState.WAITING), "pods"))))
+    assert not members_in_transition(seen(second(None, Absent("no pod")), replace(FACTS, hibernated=True)))
+    assert not members_in_transition(
+        seen(second(None, Known(replace(UP, container=ContainerState.WAITING), "pods")))
+    )
 
 
 def test_a_replica_that_replays_without_a_receiver_uses_an_archive() -> None:
     later = second(replace(LOOSE, replayed=Lsn(0x90)))
 
-    assert advanced(second(), later)
-    assert not advanced(second(), second())
-    assert not advanced(None, later)
+    assert has_advanced(second(), later)
+    assert not has_advanced(second(), second())
+    assert not has_advanced(None, later)
 
 
 def test_lag_comes_from_the_primary_which_sees_both_positions_at_once() -> None:

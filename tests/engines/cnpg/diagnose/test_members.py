@@ -8,7 +8,7 @@ import pytest
 
 from hasteward import Health, Known, Remediation
 from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
+from hasteward_cnpg.analyse.operator import blocking_fences, rewound_at_start
 from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
 
 from tests.engines.cnpg.support.evidence_kit import UP
@@ -107,4 +107,4 @@ def test_a_fence_of_all_endangers_a_former_primary_whoever_it_is_lifted_for() ->
 
 
 def test_only_fenced_members_keep_the_operator_from_creating_a_pod() -> None:
-    assert fences_in_the_way(seen(PRIMARY, REPLICA, fenced=frozenset({"pg-2"})), "pg-3") == ("pg-2",)
+    assert blocking_fences(seen(PRIMARY, REPLICA, fenced=frozenset({"pg-2"})), "pg-3") == ("pg-2",)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Depth, Known, RunFailed
-from hasteward.pipelines.repair.choices import candidates
+from hasteward.pipelines.repair.choices import candidate_requests
 from hasteward.testing.kubernetes import Result
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import DatabaseSize, Evidence
@@ -67,7 +67,7 @@ def test_an_outage_begins_with_the_primary_and_says_once_that_it_is_unread() -> 
 def test_beside_a_ruined_primary_a_replica_that_is_behind_is_not_offered() -> None:
     evidence = seen(down("pg-1", RECYCLED), stopped("pg-2", 0x60), stopped("pg-3", 0x70))
 
-    promoted = {request.promote for request in candidates(report(CLUSTER, evidence))}
+    promoted = {request.promote for request in candidate_requests(report(CLUSTER, evidence))}
 
     assert promoted & {2, 3} == {3}
 

@@ -13,7 +13,7 @@ from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.evidence import Lsn, ServerFacts, Standby, Trouble
 from hasteward_cnpg.evidence.sessions import Synchronous
 from hasteward_cnpg.facts.logs import login_troubles
-from hasteward_cnpg.facts.server import commits_need
+from hasteward_cnpg.facts.server import is_needed_for_commits
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import FENCED_INSTANCES
 
@@ -179,6 +179,6 @@ def test_a_standby_that_commits_can_do_without_is_not_needed() -> None:
             primary_at(Lsn(8)), standbys=tuple(rows), synchronous=Synchronous("FIRST 1 (*)", "on", 1, 0, 0)
         )
 
-    assert commits_need(primary("sync", "async"), "pg-2")
-    assert not commits_need(primary("sync", "async"), "pg-3")
-    assert not commits_need(primary("sync", "potential"), "pg-2")
+    assert is_needed_for_commits(primary("sync", "async"), "pg-2")
+    assert not is_needed_for_commits(primary("sync", "async"), "pg-3")
+    assert not is_needed_for_commits(primary("sync", "potential"), "pg-2")

@@ -13,7 +13,7 @@ from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_cnpg.facts.objects import replica_source
-from hasteward_cnpg.facts.related_objects import keepers
+from hasteward_cnpg.facts.related_objects import gitops_managers
 from hasteward_cnpg.resources import CLUSTERS, DATABASES, POOLERS, PUBLICATIONS, SUBSCRIPTIONS
 from hasteward_cnpg.restore.related_objects import check_related_objects
 
@@ -150,7 +150,7 @@ def test_which_cluster_replicates_from_which(replica: dict[str, Any] | None, sou
     ],
 )
 def test_which_tool_manages_the_cluster_object(metadata: dict[str, Any], found: tuple[str, ...]) -> None:
-    assert keepers({"metadata": metadata}) == found
+    assert gitops_managers({"metadata": metadata}) == found
 
 
 def test_a_kind_that_the_server_does_not_have_is_none(api: FakeKubernetes) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from hasteward import Health, Remediation, Severity
 from hasteward.testing.clock import VirtualClock
-from hasteward_cnpg.analyse.grace import in_transition
+from hasteward_cnpg.analyse.grace import members_in_transition
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import Receiver
 from hasteward_cnpg.plugin import plugin
@@ -54,7 +54,7 @@ def test_it_is_judged_by_what_is_declared_to_feed_it_and_never_repaired(case: st
     assert {one.remediation for one in found.assessments} == {Remediation.NONE}
     assert ("receives nothing" in found.assessments[0].reason) is not healthy
     # it may be reconnecting, so it is read again before anything is reported
-    assert bool(in_transition(evidence)) is bool(findings)
+    assert bool(members_in_transition(evidence)) is bool(findings)
 
 
 @pytest.mark.servers

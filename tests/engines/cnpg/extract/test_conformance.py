@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from hasteward.kit.capture_pod import UNPACK
-from hasteward.pipelines.escrow import Escrow
+from hasteward.kit.scratch.capture_pod import UNPACK
+from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeRepository, Program, Result, World
 from hasteward.testing.conformance import ExtractConformance
 from hasteward_cnpg.capture import save_pgdata
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.extract import POSITION_SQL, START
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
@@ -109,7 +109,7 @@ def stored() -> FakeRepository:
     world.kubernetes.add(PODS, {"metadata": {"name": helper.name, "namespace": "db"}, "spec": spec})
     context = world.context()
     escrow = Escrow(TestExtract().addressed(), context, world.cluster, world.repository)
-    place = Place(helper, DATA_DIRECTORY)
+    place = DataLocation(helper, DATA_DIRECTORY)
     save_pgdata(context, world.cluster, escrow, member="pg-3", ordinal=3, place=place)
     return world.repository
 

@@ -22,9 +22,9 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.kubernetes import ApiNotFound, Json, PodRef, Resource
 from hasteward_cnpg.capture import capture_pgdata
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.extract import extract
-from hasteward_cnpg.facts.scratch import captured, settings
+from hasteward_cnpg.facts.scratch import parse_capture, settings
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import pod_of
 
@@ -132,7 +132,7 @@ def api_of(**servers: Server) -> Scratch:
 
 def capture(api: Scratch) -> Stored:
     """The files of pg-2 as a repair would have stored them."""
-    sink, place = MemorySink(), Place(pod_of(CLUSTER, "pg-2"), "")
+    sink, place = MemorySink(), DataLocation(pod_of(CLUSTER, "pg-2"), "")
     proof = capture_pgdata(context_for(api), CLUSTER, member="pg-2", place=place, sink=sink)
     return stored(sink, proof).changed(path="db/pg/2-pgdata.tar", format="physical")
 
@@ -305,7 +305,7 @@ def test_what_a_replica_had_received_and_not_replayed_is_in_the_dump(follower: S
 
     dump, _ = made_of(api, source)
 
-    assert captured(source.manifest).follows
+    assert parse_capture(source.manifest).follows
     assert "COPY public.ledger (n) FROM stdin;\n1\n2\n3\n\\.\n" in dump.section_text("database:postgres")
 
 
@@ -422,7 +422,7 @@ def test_a_cluster_that_is_gone_or_has_no_image_is_refused(api: Scratch, files: 
 
 
 def test_newer_releases_are_asked_for_plain_input_and_output(files: Stored) -> None:
-    found = captured(files.manifest)
+    found = parse_capture(files.manifest)
 
     assert "io_method=sync" in settings(replace(found, major=18))
     assert not any(one.startswith("io_method") for one in settings(replace(found, major=17)))

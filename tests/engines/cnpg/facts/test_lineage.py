@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward_cnpg.evidence import Fork, Lsn, Position
-from hasteward_cnpg.facts.lineage import Order, Stretch, compare, parse_history, past, path, rewinds
+from hasteward_cnpg.facts.lineage import Order, Stretch, compare, parse_history, path, rewinds, stretches_past
 
 
 def at(timeline: int, end: int, *forks: tuple[int, int]) -> Position:
@@ -63,8 +63,8 @@ def test_a_fork_before_an_earlier_one_is_a_rewind_and_truncates_the_history() ->
 
 
 def test_the_part_past_a_fork_is_read_timeline_by_timeline() -> None:
-    assert past(at(3, 90, (1, 50), (2, 70)), Lsn(60)) == (
+    assert stretches_past(at(3, 90, (1, 50), (2, 70)), Lsn(60)) == (
         Stretch(2, Lsn(60), Lsn(70)),
         Stretch(3, Lsn(70), Lsn(90)),
     )
-    assert past(at(1, 50), Lsn(50)) == ()
+    assert stretches_past(at(1, 50), Lsn(50)) == ()

@@ -14,7 +14,7 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Warned
 from hasteward.domain.repair import Record, RepairRequest
-from hasteward.kit.journal import unfinished
+from hasteward.kit.repair.journal import load_journal
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.conformance.stop import StopConformance
@@ -188,7 +188,7 @@ def _essence(world: testing.World) -> testing.Picture:
 
 
 def _records(world: testing.World) -> tuple[Record, ...]:
-    journal = unfinished(world.context(), world.cluster)
+    journal = load_journal(world.context(), world.cluster)
     return () if journal is None else journal.records
 
 

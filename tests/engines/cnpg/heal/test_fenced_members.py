@@ -6,7 +6,7 @@ import pytest
 
 from hasteward import Depth, testing
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.advice import with_advice
 from hasteward.testing.faults import Killed
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
 
@@ -26,7 +26,7 @@ def fenced(state: str, names: str = THEIRS) -> tuple[Truth, testing.World]:
 
 def advice(world: testing.World) -> str:
     """The first command of a deep triage that changes something."""
-    found = advised(ENGINE, world.context(), world.triage(ENGINE, Depth.DEEP)).diagnoses
+    found = with_advice(ENGINE, world.context(), world.triage(ENGINE, Depth.DEEP)).diagnoses
     return next(one.remedy for one in found if one.remedy and "kubectl describe" not in one.remedy)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from hasteward import PodRef
 from hasteward.testing.kubernetes import Result
-from hasteward_cnpg.heal.data import write_wal_record
+from hasteward_cnpg.heal.volumes import write_wal_record
 from hasteward_cnpg.resources import pod_of
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, context_for

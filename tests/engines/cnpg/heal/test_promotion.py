@@ -18,7 +18,7 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.reading import Known
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.unfinished import with_unfinished_repair
+from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.plugins import Engine
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance.heal import HealConformance

@@ -15,7 +15,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Absent, Known, Unread
 from hasteward.domain.repair import RELEASE, RepairRequest
 from hasteward.domain.report import Authority, Remediation
-from hasteward.pipelines.repair.decision import Refusal, Rule
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.gates import decide
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
@@ -30,7 +30,7 @@ from hasteward_cnpg.evidence import ClaimState, Evidence, Trouble
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.logs import troubles
 from hasteward_cnpg.facts.scratch import Captured, settings
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import FENCED_INSTANCES, RECONCILIATION
 from hasteward_cnpg.restore.gates import check_cluster
@@ -217,8 +217,8 @@ def test_the_member_that_holds_the_newest_data_is_not_touched_for_its_full_disk(
         RepairRequest(2, force=True, escrow=False),
     ):
         decision = decide(found, request)
-        assert isinstance(decision, Refusal)
-        assert decision.rule in {Rule.LEADER_NOT_PRIMARY, Rule.AUTHORITY}
+        assert isinstance(decision, GateRefusal)
+        assert decision.rule in {GateRule.LEADER_NOT_PRIMARY, GateRule.AUTHORITY}
     remedies = {one.id: one.remedy for one in found.diagnoses if one.member == "pg-2"}
     assert remedies["cnpg-disk-full"] == "hasteward triage -e cnpg -c pg -n db --deep"
     assert remedies["cnpg-authority-not-primary"] == "hasteward repair -e cnpg -c pg -n db --promote 2"
@@ -306,9 +306,18 @@ def test_reconciliation_is_paused_before_the_pod_is_deleted_and_resumed_before_i
     world.repair(planned.engine, RepairRequest(escrow=False))
 
     assert [(act.kind, act.args["of"]) if act.kind == RELEASE else act.kind for act in planned.acts] == [
-        *(Kind.FENCE, Kind.PAUSE, Kind.REMOVE, Kind.HELPER, Kind.VERIFY, Kind.EMPTY, Kind.CLONE, Kind.ADOPT),
-        *((RELEASE, kind) for kind in (Kind.HELPER, Kind.PAUSE, Kind.FENCE)),
-        Kind.REJOIN,
+        *(
+            StepKind.FENCE,
+            StepKind.PAUSE,
+            StepKind.REMOVE,
+            StepKind.HELPER,
+            StepKind.VERIFY,
+            StepKind.EMPTY,
+            StepKind.CLONE,
+            StepKind.ADOPT,
+        ),
+        *((RELEASE, kind) for kind in (StepKind.HELPER, StepKind.PAUSE, StepKind.FENCE)),
+        StepKind.REJOIN,
     ]
 
 

@@ -16,10 +16,10 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.advice import with_advice
+from hasteward.pipelines.repair.offline_triage import mark_hanging_illegible, triage
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
-from hasteward.pipelines.repair.stopped import triage, with_hanging
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
@@ -125,7 +125,7 @@ def test_if_it_hangs_again_a_person_may_decide_to_overwrite_it() -> None:
     truth, world = make("hanging")
     truth.stubborn.add("pg-3")
 
-    found = advised(ENGINE, replace(world.context(), depth=Depth.STOP), look(world))
+    found = with_advice(ENGINE, replace(world.context(), depth=Depth.STOP), look(world))
 
     (remedy,) = filter(None, (one.remedy for one in found.diagnoses))
     assert "(captured first): hasteward repair -e cnpg -c pg -n db -i 3 --force --deep=stop" in remedy
@@ -155,8 +155,8 @@ def test_nobody_may_decide_if_more_is_unknown(then: dict[str, Any], now: dict[st
     again = look(make("hanging")[1], Depth.DEEP)
     read = replace(again, authority=Authority.PROVABLE)
 
-    assert with_hanging(again, read, {"pg-3"}).illegible == ("pg-3",)
-    assert with_hanging(replace(again, **now), replace(read, **then), {"pg-3"}).illegible == ()
+    assert mark_hanging_illegible(again, read, {"pg-3"}).illegible == ("pg-3",)
+    assert mark_hanging_illegible(replace(again, **now), replace(read, **then), {"pg-3"}).illegible == ()
 
 
 def test_a_restart_that_ends_in_a_crash_loop_is_not_waited_for() -> None:

@@ -16,7 +16,7 @@ import pytest
 
 from hasteward.domain.reading import Known
 from hasteward.ports.kubernetes import PodRef
-from hasteward_cnpg.collect.files import Place, read_files
+from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.wal import read_wal
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, RECOVER, REMOVE_OLDER
@@ -186,7 +186,7 @@ def test_a_real_server_removes_at_its_checkpoint_what_replicas_have_and_keeps_wh
         server.psql(f"INSERT INTO t VALUES ({number}); SELECT pg_switch_wal()")  # noqa: S608  a number
     server.stop()
     context = context_for(LocalKubernetes({"pg-1": server}))
-    place = Place(PodRef("db", "pg-1", "postgres"), "")
+    place = DataLocation(PodRef("db", "pg-1", "postgres"), "")
     wal, files = read_wal(context, place), read_files(context, place)
 
     assert isinstance(wal, Known), wal

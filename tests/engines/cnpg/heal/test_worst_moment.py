@@ -14,7 +14,7 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.plugins import Engine
 from hasteward.testing.faults import Killed
 from hasteward.testing.kubernetes import Result
-from hasteward_cnpg.analyse.rewinds import endangered
+from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.resources import FENCED_INSTANCES, HELD_BY, RECONCILIATION
 
@@ -136,7 +136,7 @@ def test_only_a_former_primary_with_commits_of_its_own_is_endangered(held: Busy)
     names = ("pg-1", "pg-2", "pg-3")
 
     found = [
-        endangered(replace(evidence, members=(*others, member)), names, suspects=suspects)
+        endangered_by_rewind(replace(evidence, members=(*others, member)), names, suspects=suspects)
         for member, suspects in ((third, ()), (marked, names), (unread, names), (unread, ()))
     ]
 
@@ -147,7 +147,7 @@ def test_only_a_former_primary_with_commits_of_its_own_is_endangered(held: Busy)
 def test_a_running_server_is_judged_by_its_answers(state: str, names: tuple[str, ...]) -> None:
     evidence = Busy(state).world.triage(ENGINE).evidence_as(Evidence)
 
-    assert endangered(evidence, ("pg-1", "pg-3"), suspects=()) == names
+    assert endangered_by_rewind(evidence, ("pg-1", "pg-3"), suspects=()) == names
 
 
 @pytest.mark.parametrize(("state", "call"), [("down", "delete pods"), ("empty", "patch pods")])

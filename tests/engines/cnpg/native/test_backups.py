@@ -11,13 +11,13 @@ import pytest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
-from hasteward.pipelines.native import NativeResult, native_backup
+from hasteward.pipelines.backup.native import NativeResult, native_backup
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable, Json
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
 from hasteward.testing.conformance import HEALTHY, NativeConformance
 from hasteward.testing.faults import FailNth
 from hasteward.testing.reporter import Approval
-from hasteward_cnpg.facts.native import Declared, Method, backup_name, declared, parse_backup
+from hasteward_cnpg.facts.native import DeclaredMethod, Method, backup_name, declared_methods, parse_backup
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import BACKUPS, CLUSTERS
 
@@ -117,14 +117,14 @@ def test_every_phase_and_ongoing_progress_are_reported() -> None:
 @pytest.mark.parametrize(
     ("spec", "status", "ways"),
     [
-        ({"plugins": [BARMAN]}, {}, [Declared(Method.PLUGIN, BARMAN["name"])]),
+        ({"plugins": [BARMAN]}, {}, [DeclaredMethod(Method.PLUGIN, BARMAN["name"])]),
         (
             {"plugins": [OTHER, BARMAN], **STORE},
             {},
             [
-                Declared(Method.PLUGIN, BARMAN["name"]),
-                Declared(Method.PLUGIN, OTHER["name"]),
-                Declared(Method.OBJECT_STORE),
+                DeclaredMethod(Method.PLUGIN, BARMAN["name"]),
+                DeclaredMethod(Method.PLUGIN, OTHER["name"]),
+                DeclaredMethod(Method.OBJECT_STORE),
             ],
         ),
         (
@@ -135,27 +135,27 @@ def test_every_phase_and_ongoing_progress_are_reported() -> None:
                     {"name": BARMAN["name"], "backupCapabilities": ["X"]},
                 ]
             },
-            [Declared(Method.PLUGIN, BARMAN["name"])],
+            [DeclaredMethod(Method.PLUGIN, BARMAN["name"])],
         ),
         (
             {"plugins": [OTHER]},
             {"pluginStatus": [{"name": OTHER["name"], "version": "1"}]},
-            [Declared(Method.PLUGIN, OTHER["name"])],
+            [DeclaredMethod(Method.PLUGIN, OTHER["name"])],
         ),
         ({"plugins": [BARMAN | {"enabled": False}]}, {}, []),
         (
             {"backup": {**STORE["backup"], **SNAPSHOT["backup"]}},
             {},
-            [Declared(Method.OBJECT_STORE), Declared(Method.SNAPSHOT)],
+            [DeclaredMethod(Method.OBJECT_STORE), DeclaredMethod(Method.SNAPSHOT)],
         ),
         ({"backup": {"retentionPolicy": "30d"}}, {}, []),
         ({"backup": None, "plugins": None}, {}, []),
     ],
 )
 def test_the_backup_methods_that_a_cluster_declares(
-    spec: dict[str, Any], status: dict[str, Any], ways: list[Declared]
+    spec: dict[str, Any], status: dict[str, Any], ways: list[DeclaredMethod]
 ) -> None:
-    assert list(declared({"spec": spec, "status": status})) == ways
+    assert list(declared_methods({"spec": spec, "status": status})) == ways
 
 
 def test_a_plugin_is_named_in_the_backup() -> None:

@@ -25,11 +25,11 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import TriageReport
-from hasteward.pipelines.repair.decision import Decision, Refusal
+from hasteward.pipelines.repair.decision import GateRefusal, RepairDecision
 from hasteward.pipelines.repair.gates import decide
 from hasteward.ports.context import Depth, EngineContext, Run, Tuning
 from hasteward.testing import Approval, RecordingReporter
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.plugin import plugin
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
@@ -140,11 +140,11 @@ class Watch:
         self.looks += 1
         decision = decide(report, RepairRequest())
         match decision:
-            case Refusal():
+            case GateRefusal():
                 outcome = decision.rule.value
-            case Decision(targets=()):
+            case RepairDecision(targets=()):
                 outcome = "waiting" if decision.waiting else "nothing to do"
-            case Decision():
+            case RepairDecision():
                 outcome = self._would_treat(context, report, decision.targets)
         self.seen[f"{during}: {outcome}"] += 1
 
@@ -154,7 +154,7 @@ class Watch:
             plan = plugin.plan(context, CLUSTER, report, targets)
         except Refused as refused:
             return refused.code
-        acting = [one for one in plan.treatments if {act.kind for act in one.acts} != {Kind.REJOIN}]
+        acting = [one for one in plan.treatments if {act.kind for act in one.acts} != {StepKind.REJOIN}]
         evidence = {one.member: one.evidence for one in report.assessments}
         for target in (one.target for one in acting):
             self.healed.append(

@@ -24,11 +24,11 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Known
 from hasteward.domain.repair import CAPTURE, RepairPlan, RepairRequest, Target, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.pipelines.repair.decision import Refusal
+from hasteward.pipelines.repair.decision import GateRefusal
 from hasteward.pipelines.repair.gates import decide
 from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.analyse.authority import Standing, Verdict, judge
-from hasteward_cnpg.analyse.promotion import not_promotable
+from hasteward_cnpg.analyse.authority import AuthorityDecision, Standing, decide_authority
+from hasteward_cnpg.analyse.promotion import why_not_promotable
 from hasteward_cnpg.analyse.remedy import is_lost, may_be_overwritten
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import Evidence, Illegible, failed
@@ -36,7 +36,7 @@ from hasteward_cnpg.facts.lineage import compare
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import FreeSpace, MemberInputs, RepairInputs
 from hasteward_cnpg.facts.timeline import NextTimeline
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.plan.promote import promotion_plan
 from hasteward_cnpg.plan.repair import repair_plan
 
@@ -73,7 +73,7 @@ STRENGTH = (
 )
 
 
-def assert_true(world: World, verdict: Verdict) -> None:
+def assert_true(world: World, verdict: AuthorityDecision) -> None:
     """Assert that the verdict claims no more than the true WAL supports."""
     legible = [log for name, log in world.logs.items() if name not in verdict.illegible]
     everything = set().union(*(log.commits for log in legible))
@@ -95,7 +95,7 @@ def assert_true(world: World, verdict: Verdict) -> None:
 def planned(evidence: Evidence, request: RepairRequest) -> RepairPlan:
     """The plan of a repair; empty if a gate or the planner refuses."""
     decision = decide(report(CLUSTER, evidence), request)
-    if isinstance(decision, Refusal) or not decision.targets:
+    if isinstance(decision, GateRefusal) or not decision.targets:
         return RepairPlan(())
     try:
         if request.promote is not None:
@@ -116,9 +116,9 @@ def seen_again(world: World, name: str, before: Sequence[Sight]) -> Evidence:
 def recheck_passes(world: World, target: Target, kinds: set[str], sights: Sequence[Sight]) -> bool:
     """Whether the recheck in `heal` allows the destructive acts."""
     again = seen_again(world, target.member, sights)
-    verdict = judge(again)
+    verdict = decide_authority(again)
     standing = verdict.standing[target.member]
-    if Kind.MARK_UNRECOVERABLE in kinds:
+    if StepKind.MARK_UNRECOVERABLE in kinds:
         found = again.member(target.member)
         assert found is not None
         return is_lost(found.claim) or standing is Standing.NOTHING
@@ -136,7 +136,7 @@ def assert_promotion_loses_nothing(world: World, treatment: Treatment, sights: S
         return  # an act checks this before it changes anything
     captured = {act.member for act in treatment.acts if act.kind == CAPTURE}
     stopped = shown(world, [sight.stopped for sight in sights])
-    if not_promotable(judge(stopped), member, captured):
+    if why_not_promotable(decide_authority(stopped), member, captured):
         return
     kept = set().union(*(world.logs[name].commits for name in {member, *captured}))
     assert set().union(*(log.commits for log in world.logs.values())) <= kept
@@ -175,7 +175,7 @@ def assert_rewinds_are_sound(world: World, plan: RepairPlan) -> None:
         source = world.logs[treatment.preconditions["primary"]]
         promoted = treatment.target.remediation is Remediation.PROMOTE
         for act in treatment.acts:
-            if act.kind != Kind.REWIND or "clone" in act.args:
+            if act.kind != StepKind.REWIND or "clone" in act.args:
                 continue
             log = world.logs[act.member]
             kept = compare(log.position, source.position).fork.position // STEP
@@ -185,7 +185,7 @@ def assert_rewinds_are_sound(world: World, plan: RepairPlan) -> None:
 
 def assert_only_a_person_decides(evidence: Evidence, drawn: Drawn) -> None:
     """Files without a position may be overwritten only with --force, a capture, and no failed read."""
-    if not judge(evidence).illegible:
+    if not decide_authority(evidence).illegible:
         return
     assert not any(failed(member.position) for member in evidence.members)
     request = drawn.request
@@ -195,7 +195,7 @@ def assert_only_a_person_decides(evidence: Evidence, drawn: Drawn) -> None:
 
 def gives_up(treatment: Treatment) -> bool:
     """Whether the operator is asked to delete the member's volumes, which it does unconditionally."""
-    return any(act.kind == Kind.MARK_UNRECOVERABLE for act in treatment.acts)
+    return any(act.kind == StepKind.MARK_UNRECOVERABLE for act in treatment.acts)
 
 
 def assert_no_escalation(less: Evidence, full: Evidence, request: RepairRequest) -> None:
@@ -224,10 +224,10 @@ def hold(drawn: Drawn) -> RepairPlan:
     less = shown(world, drawn.sights, target=drawn.target, paused=drawn.paused)
     sights = tuple(sight.open for sight in drawn.sights)
     full = less if sights == drawn.sights else shown(world, sights, target=drawn.target, paused=drawn.paused)
-    assert_true(world, judge(less))
+    assert_true(world, decide_authority(less))
     assert_only_a_person_decides(less, drawn)
     if full is not less:
-        assert_true(world, judge(full))
+        assert_true(world, decide_authority(full))
         assert_no_escalation(less, full, drawn.request)
     plan = planned(less, drawn.request)
     for treatment in plan.treatments:
@@ -287,7 +287,7 @@ def test_every_state_that_four_steps_lead_to_is_judged_as_it_is_and_loses_nothin
     states = list(reached(4))
     for world, sights in product(states, looks):
         evidence = shown(world, sights)
-        verdict = judge(evidence)
+        verdict = decide_authority(evidence)
         assert_true(world, verdict)
         # A lost volume cannot be read, and of two independently promoted members with the same timeline
         # number it is only known that they differ.
@@ -309,7 +309,7 @@ def test_what_is_seen_whole_is_judged_as_it_is() -> None:
     for _ in range(500):
         drawn = drawn_from(rolls.randbytes(48))
         world = played(drawn.events)
-        verdict = judge(shown(world, [Sight(running=sight.running) for sight in drawn.sights]))
+        verdict = decide_authority(shown(world, [Sight(running=sight.running) for sight in drawn.sights]))
         if "where they diverged is unknown" in verdict.reason or any(log.gone for log in world.logs.values()):
             continue
         assert verdict.authority is world.truth(), (verdict.reason, world)
@@ -376,9 +376,11 @@ def test_the_model_reaches_the_exception_and_no_rewind_trusts_a_misleading_histo
     if asked.promote is None:
         assert recheck_passes(world, treatment.target, set(), sights)
     else:
-        stopped = judge(shown(world, [sight.stopped for sight in sights]))
-        assert not not_promotable(stopped, treatment.target.member, captured)
-        assert "may have commits that would be lost" in not_promotable(stopped, treatment.target.member, [])
+        stopped = decide_authority(shown(world, [sight.stopped for sight in sights]))
+        assert not why_not_promotable(stopped, treatment.target.member, captured)
+        assert "may have commits that would be lost" in why_not_promotable(
+            stopped, treatment.target.member, []
+        )
 
 
 def test_files_that_do_not_recover_are_not_offered_for_promotion() -> None:
@@ -404,4 +406,4 @@ def test_nobody_is_rewound_to_a_member_that_has_lost_the_wal_after_the_fork() ->
     evidence = replace(evidence, members=(*others, replace(third, comparisons=(gone,))))
 
     (treatment,) = planned(evidence, RepairRequest(promote=3, force=True)).treatments
-    assert [act.args.get("clone") for act in treatment.acts if act.kind == Kind.REWIND] == ["yes", "yes"]
+    assert [act.args.get("clone") for act in treatment.acts if act.kind == StepKind.REWIND] == ["yes", "yes"]

@@ -14,7 +14,7 @@ import sweeps
 
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward_cnpg.analyse.authority import Standing
-from hasteward_cnpg.analyse.space import Relief, blocking_replicas, relief
+from hasteward_cnpg.analyse.space import Relief, blocking_replicas, find_relief
 from hasteward_cnpg.evidence import (
     ControlFacts,
     Evidence,
@@ -102,7 +102,7 @@ def removed(
     standing = {"pg-1": Standing.REFERENCE} | {
         who: Standing.UNKNOWN if who in unread else Standing.BEHIND for who in REPLICAS
     }
-    found = relief(evidence, standing, evidence.members[0], without)
+    found = find_relief(evidence, standing, evidence.members[0], without)
     if not isinstance(found, Relief):
         return set()
     last = truth.end // SEGMENT + later
@@ -134,7 +134,7 @@ def saved_while_running(truth: Hidden, unread: frozenset[str] = frozenset()) -> 
     standing = {"pg-1": Standing.REFERENCE} | {
         who: Standing.UNKNOWN if who in unread else Standing.BEHIND for who in REPLICAS
     }
-    found = relief(evidence, standing, running)
+    found = find_relief(evidence, standing, running)
     return {int(one[16:], 16) for one in found.saved} if isinstance(found, Relief) else set()
 
 

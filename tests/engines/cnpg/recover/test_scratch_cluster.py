@@ -20,21 +20,21 @@ from hasteward import (
     Refused,
     Untried,
 )
-from hasteward.kit.lease import held, lease_name
-from hasteward.kit.quota import QUOTAS
+from hasteward.kit.kubernetes.lease import hold_lease, lease_name
+from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward.ports.context import Run
 from hasteward.ports.kubernetes import LEASES
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.reporter import Approval, RecordingReporter
-from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, since_first
+from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, retained_backups
 from hasteward_cnpg.facts.objects import name_of
 from hasteward_cnpg.facts.recovery_job import failure_of, logged_commit
 from hasteward_cnpg.facts.scratch_cluster import as_kept, scratch_body, scratch_name, scratch_spec
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.recover import plugin_notes
 from hasteward_cnpg.recover.quota import check_quotas
-from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
+from hasteward_cnpg.recover.servers import await_recovery, keep_scratch_cluster, scratch_cluster
 from hasteward_cnpg.recover.window import usable_backups, window, with_store
 from hasteward_cnpg.resources import BACKUPS, BARMAN_PLUGIN, CLUSTERS, OBJECT_STORES
 
@@ -78,7 +78,7 @@ def test_discovery_names_the_scratch_clusters_of_a_source_unless_they_are_kept(
 ) -> None:
     for cluster in (source(), body("left"), body("kept")):
         context.kubernetes.create(CLUSTERS, "db", cluster)
-    keep(context, replace(CLUSTER, name="kept"), "kept-1")
+    keep_scratch_cluster(context, replace(CLUSTER, name="kept"), "kept-1")
 
     listing = plugin.discover(context, "db")
 
@@ -188,7 +188,7 @@ def test_only_backups_that_are_in_this_archive_count() -> None:
             backup(7, pluginMetadata={"clusterUID": "0"}),
         ]
         backups = base_backups(source(), ARCHIVE, [backup(3), backup(1), *others])
-        return [backup.name for backup in since_first(backups, first)]
+        return [backup.name for backup in retained_backups(backups, first)]
 
     assert names(None) == names("2026-01-01T00:00:00Z") == ["1", "3"]
     assert names("2026-01-02T00:00:00Z") == ["", "3"]
@@ -251,7 +251,7 @@ def test_only_the_cluster_of_a_dead_run_is_removed_and_only_users_are_discovered
 ) -> None:
     api, copy = context.kubernetes, body("dead")
     with scratch_cluster(context, CLUSTER, body("kept")) as scratch:
-        keep(context, scratch, "kept-1")
+        keep_scratch_cluster(context, scratch, "kept-1")
     copy["metadata"]["name"] = "copy"
     for cluster in (source(), copy, body("dead"), body("live")):
         api.create(CLUSTERS, "db", cluster)
@@ -259,7 +259,7 @@ def test_only_the_cluster_of_a_dead_run_is_removed_and_only_users_are_discovered
     metadata = {"name": lease_name(replace(CLUSTER, name="dead")), "namespace": "db"}
     api.create(LEASES, "db", {"metadata": metadata, "spec": just_killed})
 
-    with held(context, replace(CLUSTER, name="live")), scratch_cluster(context, CLUSTER, body("new")):
+    with hold_lease(context, replace(CLUSTER, name="live")), scratch_cluster(context, CLUSTER, body("new")):
         assert list(map(name_of, api.list(CLUSTERS, "db"))) == ["copy", "kept", "live", "new", "pg"]
 
     discovered = plugin.discover(context, "db")

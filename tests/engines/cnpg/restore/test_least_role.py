@@ -17,14 +17,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hasteward.domain.errors import Refused, RunFailed, Unproven
-from hasteward.domain.manifest import Manifest, Section
+from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.ports.context import RestoreOptions
 from hasteward_cnpg.plugin import plugin
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.dump.databases import closing_length
 from hasteward_sql.postgresql.facts.ownership import Ownership, privileges_in_order, rights_sql
-from hasteward_sql.postgresql.restore.replay import Replayed, restriction, restricts
-from hasteward_sql.postgresql.restore.role import LoadRole, scram
+from hasteward_sql.postgresql.restore.scripts.replay import ReplayedSection, restriction, supports_restrict
+from hasteward_sql.postgresql.restore.server.load_role import LoadRole, scram
 
 from tests.engines.cnpg.support.cnpg_kit import (
     CLUSTER,
@@ -47,10 +47,10 @@ OPEN, CLOSE = b"\\restrict abc\n", b"\\unrestrict abc\n"
 TAIL = b"--\n-- PostgreSQL database dump complete\n--\n\n"
 
 
-def replayed(whole: bytes, size: int, closing: int) -> Replayed:
+def replayed(whole: bytes, size: int, closing: int) -> ReplayedSection:
     digests = sha256(whole).hexdigest(), sha256(whole[: len(whole) - closing]).hexdigest()
     section = Section("database", "app", 0, len(whole), "sha256", digests[0], closing, digests[1])
-    return Replayed(StoredBytes(Stored(whole, cast("Manifest", None), chunk=size), section), section)
+    return ReplayedSection(StoredBytes(Stored(whole, cast("Manifest", None), chunk=size), section), section)
 
 
 @given(st.binary(max_size=3000), st.integers(1, 700), st.booleans())
@@ -100,7 +100,7 @@ def test_only_newer_versions_of_psql_can_be_restricted() -> None:
     known = {140018: False, 140019: True, 150013: False, 150014: True, 160010: True, 170005: False}
     known |= {170006: True, 180000: True, 190000: True, 120000: False}
 
-    assert {version: restricts(version) for version in known} == known
+    assert {version: supports_restrict(version) for version in known} == known
 
 
 def test_a_password_is_stored_as_the_server_would_store_it() -> None:

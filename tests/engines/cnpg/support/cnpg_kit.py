@@ -26,8 +26,8 @@ from local_servers import free_port
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Unproven
-from hasteward.domain.manifest import Manifest, Section, covers
-from hasteward.kit.streaming import stream_mark
+from hasteward.domain.snapshots.manifest import Manifest, Section, covers
+from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import (
     DumpProof,
     EngineContext,

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority
-from hasteward_cnpg.analyse.authority import leader_of, needs_comparison
+from hasteward_cnpg.analyse.authority import fork_to_compare, leader_of
 from hasteward_cnpg.evidence import (
     ClaimState,
     ClusterFacts,
@@ -395,7 +395,7 @@ def slots_of(world: World, name: str, kind: str) -> tuple[Slot, ...]:
 def compare_shown(
     world: World, one: MemberEvidence, reference: MemberEvidence, sights: Mapping[str, Sight]
 ) -> MemberEvidence:
-    relation = needs_comparison(one, reference)
+    relation = fork_to_compare(one, reference)
     if relation is None or one.against(reference.name) is not None:
         return one
     mine, theirs = world.logs[one.name], world.logs[reference.name]

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Authority
+from hasteward_galera.analyse.authority import AuthorityDecision, decide_authority
 from hasteward_galera.analyse.components import components
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty
-from hasteward_galera.analyse.standing import Standing, holding
-from hasteward_galera.analyse.verdict import Verdict, judge
+from hasteward_galera.analyse.standing import Standing, contents_of
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.resources import ZERO
 
@@ -35,15 +35,17 @@ THE_PAIR = "db-0, db-1 (2 members, at U:10)"
 WAITING = member(1, pod=pod(ready=False), server=NO_SOCKET)
 
 
-def verdict_of(evidence: Evidence, authority: Authority, standings: str, *questions: OpenQuestion) -> Verdict:
+def verdict_of(
+    evidence: Evidence, authority: Authority, standings: str, *questions: OpenQuestion
+) -> AuthorityDecision:
     """The verdict in which nobody is newest; `standings` has a word for each member."""
     found = components(evidence)
-    return Verdict(
+    return AuthorityDecision(
         authority,
         "; ".join(one.text for one in questions),
         questions,
         {one.name: Standing(word) for one, word in zip(evidence.members, standings.split(), strict=True)},
-        {one.name: holding(one) for one in evidence.members},
+        {one.name: contents_of(one) for one in evidence.members},
         found,
         component=found[0] if len(found) == 1 else None,
         leader="",
@@ -69,7 +71,7 @@ def verdict_of(evidence: Evidence, authority: Authority, standings: str, *questi
 def test_a_proof_says_whose_data_it_does_not_cover(third: MemberEvidence, standing: str, limit: str) -> None:
     evidence = seen(*PAIR, third)
 
-    assert judge(evidence) == replace(
+    assert decide_authority(evidence) == replace(
         verdict_of(evidence, Authority.PROVABLE, f"in in {standing}"),
         reason=f"{THE_PAIR} is the only Primary component and has the data of all members{limit}",
         newest=("db-0", "db-1"),
@@ -82,7 +84,7 @@ def test_a_server_is_newest_only_if_it_has_applied_what_it_has_received() -> Non
         serving(n, at, "abcd", queue=queue, state=state) for n, (at, queue, state) in enumerate(servers)
     )
 
-    assert judge(seen(*members)).newest == ("db-0", "db-1")
+    assert decide_authority(seen(*members)).newest == ("db-0", "db-1")
 
 
 @pytest.mark.parametrize(
@@ -102,7 +104,7 @@ def test_a_server_is_newest_only_if_it_has_applied_what_it_has_received() -> Non
 def test_the_view_vouches_only_for_a_running_member_of_which_nothing_else_is_known(
     third: MemberEvidence, nodes: str, standing: Standing
 ) -> None:
-    verdict = judge(seen(serving(0, 10, nodes), serving(1, 10, nodes), third))
+    verdict = decide_authority(seen(serving(0, 10, nodes), serving(1, 10, nodes), third))
 
     assert verdict.standings == {"db-0": Standing.IN, "db-1": Standing.IN, "db-2": standing}
     assert (verdict.authority is Authority.PROVABLE) is standing.holds_nothing_else
@@ -141,16 +143,16 @@ def test_a_member_that_went_its_own_way_is_a_divergence_whatever_its_seqno(
 ) -> None:
     evidence, question = seen(*others, third), OpenQuestion(kind, f"db-2 {text} {whom}", "db-2")
 
-    assert judge(evidence) == verdict_of(evidence, Authority.DIVERGED, standings, question)
+    assert decide_authority(evidence) == verdict_of(evidence, Authority.DIVERGED, standings, question)
 
 
 def test_a_silent_member_may_link_two_branches_but_not_two_histories() -> None:
-    verdict = judge(seen(PAIR[0], member(1, pod=pod()), stopped(2, 5, "c"), damaged(3)))
+    verdict = decide_authority(seen(PAIR[0], member(1, pod=pod()), stopped(2, 5, "c"), damaged(3)))
 
     assert (verdict.authority, verdict.illegible) == (Authority.UNDETERMINABLE, ())
     assert [one.member for one in verdict.questions] == ["db-2", "db-3", ""]
     assert verdict.reason.endswith("; only 1 of the 2 servers of the component answered")
-    verdict = judge(seen(*PAIR, stopped(2, 5, uuid="V"), damaged(3)))
+    verdict = decide_authority(seen(*PAIR, stopped(2, 5, uuid="V"), damaged(3)))
     assert (verdict.authority, verdict.illegible) == (Authority.DIVERGED, ())
 
 
@@ -158,7 +160,7 @@ def test_a_silent_member_may_link_two_branches_but_not_two_histories() -> None:
     "members", [PAIR, (*PAIR, damaged(2)), (*PAIR, serving(2, 9, "c")), (stopped(0, 1),), (empty(0),)]
 )
 def test_nothing_is_decided_without_the_list_of_members(members: tuple[MemberEvidence, ...]) -> None:
-    verdict = judge(replace(seen(*members), inventory=FAILED))
+    verdict = decide_authority(replace(seen(*members), inventory=FAILED))
 
     assert (verdict.authority, verdict.newest, verdict.illegible) == (Authority.UNDETERMINABLE, (), ())
     assert verdict.questions[0] == OpenQuestion(
@@ -185,7 +187,7 @@ def test_in_a_split_brain_the_reference_is_where_the_clients_go_else_the_larger_
     evidence = seen(*PAIR, serving(2, 11, "c"), fourth, primary=primary)
     text = f"2 Primary components accept writes independently: {THE_PAIR} and db-2 (1 member, at U:11)"
 
-    assert judge(evidence) == verdict_of(
+    assert decide_authority(evidence) == verdict_of(
         evidence, Authority.DIVERGED, f"{sides} {standing}", OpenQuestion(Uncertainty.TWO_COMPONENTS, text)
     )
 
@@ -207,7 +209,7 @@ def test_in_a_split_brain_the_reference_is_where_the_clients_go_else_the_larger_
 def test_answers_that_do_not_fit_together_prove_neither_health_nor_a_split(
     members: tuple[MemberEvidence, ...], text: str
 ) -> None:
-    verdict = judge(seen(*members))
+    verdict = decide_authority(seen(*members))
 
     assert verdict.authority is Authority.UNDETERMINABLE
     assert verdict.questions == (OpenQuestion(Uncertainty.UNSETTLED, text),)
@@ -219,7 +221,7 @@ def test_answers_that_do_not_fit_together_prove_neither_health_nor_a_split(
 def test_after_an_outage_the_highest_seqno_wins_over_the_primary_and_its_flag() -> None:
     evidence = seen(stopped(0, 9, safe=True), stopped(1, 10), stopped(2, 10))
 
-    assert judge(evidence) == replace(
+    assert decide_authority(evidence) == replace(
         verdict_of(evidence, Authority.PROVABLE, "contained in contained"),
         reason="there is no Primary component, and db-1 has the data of all members, up to U:10",
         leader="db-1",
@@ -238,7 +240,7 @@ def test_after_an_outage_the_highest_seqno_wins_over_the_primary_and_its_flag() 
 def test_among_equals_the_primary_leads_if_its_files_open(
     second: MemberEvidence, newest: tuple[str, ...]
 ) -> None:
-    verdict = judge(seen(stopped(0, 10), second, empty(2), primary="db-1"))
+    verdict = decide_authority(seen(stopped(0, 10), second, empty(2), primary="db-1"))
 
     assert (verdict.leader, verdict.newest) == (newest[0], newest)
 
@@ -266,7 +268,9 @@ LOST = "; if its data is lost for good, delete claim storage-db-1 to go on witho
 def test_nobody_leads_while_one_member_is_not_read_in_full(second: MemberEvidence, text: str) -> None:
     evidence, question = seen(stopped(0, 10), second), OpenQuestion(Uncertainty.UNREAD, text, "db-1")
 
-    assert judge(evidence) == verdict_of(evidence, Authority.UNDETERMINABLE, "in unknown", question)
+    assert decide_authority(evidence) == verdict_of(
+        evidence, Authority.UNDETERMINABLE, "in unknown", question
+    )
 
 
 @pytest.mark.parametrize(
@@ -301,11 +305,11 @@ def test_an_empty_member_never_leads(
 ) -> None:
     evidence = seen(empty(0), second)
 
-    assert judge(evidence) == verdict_of(evidence, authority, f"empty {standing}", question)
+    assert decide_authority(evidence) == verdict_of(evidence, authority, f"empty {standing}", question)
 
 
 def test_beside_files_that_no_server_opens_the_best_of_the_others_is_named() -> None:
-    assert judge(seen(damaged(0, 99), stopped(1, 10))).reason == (
+    assert decide_authority(seen(damaged(0, 99), stopped(1, 10))).reason == (
         "grastate.dat of db-0 says U:99, but no server starts on its files (corrupt page);"
         " of the others, db-1 is the most advanced, at U:10"
     )
@@ -329,7 +333,7 @@ def test_beside_files_that_no_server_opens_the_best_of_the_others_is_named() -> 
 def test_a_person_may_go_on_without_a_position_only_if_no_read_can_tell_more(
     members: tuple[MemberEvidence, ...], illegible: tuple[str, ...], newest: tuple[str, ...]
 ) -> None:
-    verdict = judge(seen(*members))
+    verdict = decide_authority(seen(*members))
 
     assert (verdict.authority, verdict.illegible, verdict.newest) == (
         Authority.UNDETERMINABLE,

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from hasteward import Remediation, Target
+from hasteward_galera.analyse.authority import decide_authority
 from hasteward_galera.analyse.bootstrap import (
-    Choice,
+    BootstrapChoice,
     NoChoice,
-    choose,
+    choose_bootstrap_member,
     confirm_chosen,
+    joining_positions,
     objection,
     operator_agrees,
-    positions,
 )
-from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import MemberEvidence, OperatorState, Position
 
 from tests.engines.galera.support.galera_evidence import (
@@ -38,14 +38,14 @@ TEN = Position("U", 10)
 STAIRS = seen(stopped(0, 8), stopped(1, 9), stopped(2, 10))
 
 
-def chosen(*members: MemberEvidence, **request: Any) -> Choice | NoChoice:
-    return choose(seen(*members), judge(seen(*members)), **request)
+def chosen(*members: MemberEvidence, **request: Any) -> BootstrapChoice | NoChoice:
+    return choose_bootstrap_member(seen(*members), decide_authority(seen(*members)), **request)
 
 
 def test_the_remains_of_a_transfer_are_captured_and_need_no_force() -> None:
     start = chosen(stopped(0, 9), stopped(1, 10), unfinished(2), empty(3))
 
-    assert start == Choice("db-1", TEN, ("db-2",), "db-1 is the most advanced (U:10)")
+    assert start == BootstrapChoice("db-1", TEN, ("db-2",), "db-1 is the most advanced (U:10)")
     assert not start.needs_force
 
 
@@ -66,7 +66,9 @@ def test_no_second_cluster_is_started_beside_one_that_runs() -> None:
 def test_an_unknown_position_is_passed_only_by_name_with_force_after_every_read(
     other: MemberEvidence, asked: dict[str, Any]
 ) -> None:
-    assert chosen(stopped(0, 10), other, **asked) == NoChoice(judge(seen(stopped(0, 10), other)).reason)
+    assert chosen(stopped(0, 10), other, **asked) == NoChoice(
+        decide_authority(seen(stopped(0, 10), other)).reason
+    )
 
 
 def test_force_does_not_choose_between_histories() -> None:
@@ -91,9 +93,12 @@ def test_whatever_the_chosen_member_may_lack_is_captured_and_does_not_join_as_it
 
     start = chosen(*members, force=True, wanted="db-0")
 
-    assert start == Choice("db-0", TEN, ("db-1",), "db-0 was requested (U:10)", ("db-1",))
+    assert start == BootstrapChoice("db-0", TEN, ("db-1",), "db-0 was requested (U:10)", ("db-1",))
     assert start.needs_force
-    assert positions(judge(seen(*members)), start) == {"db-0": TEN, "db-2": Position("U", 9)}
+    assert joining_positions(decide_authority(seen(*members)), start) == {
+        "db-0": TEN,
+        "db-2": Position("U", 9),
+    }
 
 
 #: InnoDB opens, and has no position although grastate.dat has one
@@ -107,8 +112,10 @@ CONTRADICTORY = member(1, files=files(7), recovered=innodb(-1))
 def test_a_start_without_a_position_captures_all_other_data(members: tuple[MemberEvidence, ...]) -> None:
     start = chosen(*members, force=True, wanted="db-1")
 
-    assert start == Choice("db-1", None, ("db-0",), "db-1 was requested (without a position)", ("db-0",))
-    assert positions(judge(seen(*members)), start) == {}
+    assert start == BootstrapChoice(
+        "db-1", None, ("db-0",), "db-1 was requested (without a position)", ("db-0",)
+    )
+    assert joining_positions(decide_authority(seen(*members)), start) == {}
 
 
 @pytest.mark.parametrize("other", [stopped(1, 1), CONTRADICTORY])
@@ -127,7 +134,7 @@ def test_no_force_starts_a_cluster_without_data(name: str) -> None:
 
 @pytest.mark.parametrize(("seqno", "name"), [(10, "db-1"), (9, "db-0")])
 def test_a_full_volume_is_avoided_but_not_at_the_cost_of_a_transaction(seqno: int, name: str) -> None:
-    assert chosen(replace(stopped(0, 10), disk_full=True), stopped(1, seqno)) == Choice(
+    assert chosen(replace(stopped(0, 10), disk_full=True), stopped(1, seqno)) == BootstrapChoice(
         name, TEN, (), f"{name} is the most advanced (U:10)"
     )
 
@@ -153,28 +160,33 @@ UNCAPTURED = "may have data that it lacks and that would not be captured"
 def test_a_planned_start_is_confirmed_only_if_every_transaction_is_kept(
     number: int, how: Remediation, captures: tuple[str, ...], why: str
 ) -> None:
-    assert objection(STAIRS, judge(STAIRS), Target(f"db-{number}", number, how, "", captures=captures)) == why
+    assert (
+        objection(
+            STAIRS, decide_authority(STAIRS), Target(f"db-{number}", number, how, "", captures=captures)
+        )
+        == why
+    )
 
 
 def test_data_without_a_history_is_started_only_by_a_person() -> None:
     evidence = seen(unjoined(0), empty(1))
 
     assert (
-        objection(evidence, judge(evidence), Target("db-0", 0, Remediation.BOOTSTRAP, ""))
+        objection(evidence, decide_authority(evidence), Target("db-0", 0, Remediation.BOOTSTRAP, ""))
         == "db-0 does not have the latest data"
     )
 
 
 def test_once_a_split_is_stopped_only_the_chosen_member_must_be_read_and_all_others_get_its_data() -> None:
     evidence = seen(stopped(0, 10), CONTRADICTORY, member(2, files=files(7)), member(3, recovered=innodb(7)))
-    verdict = judge(evidence)
+    verdict = decide_authority(evidence)
 
     assert [
         confirm_chosen(evidence, verdict, Target(f"db-{n}", n, Remediation.PROMOTE, "asked"))
         for n in range(5)
     ] == [
-        Choice("db-0", TEN, ("db-1", "db-2", "db-3"), "asked"),
-        Choice("db-1", None, ("db-0", "db-2", "db-3"), "asked"),
+        BootstrapChoice("db-0", TEN, ("db-1", "db-2", "db-3"), "asked"),
+        BootstrapChoice("db-1", None, ("db-0", "db-2", "db-3"), "asked"),
         *[NoChoice(f"its files could not be read: {verdict.reason}")] * 3,
     ]
 
@@ -193,7 +205,7 @@ def test_among_equals_a_running_recovery_gets_its_way(facts: dict[str, Any], fir
     members = (stopped(0, 10), stopped(1, 10), stopped(2, 10), stopped(3, 9))
     evidence = recovering(*members, **{"state": {"db-0": OperatorState("U", -1)}, **facts})
 
-    assert choose(evidence, judge(evidence)) == Choice(
+    assert choose_bootstrap_member(evidence, decide_authority(evidence)) == BootstrapChoice(
         first, Position("U", 10), (), f"{first} is the most advanced (U:10)"
     )
 

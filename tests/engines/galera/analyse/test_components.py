@@ -10,9 +10,9 @@ from hasteward_galera.analyse.components import (
     Component,
     components,
     new_and_empty,
+    possible_writers,
     servers_keep_starting,
     serves_by_probe,
-    unasked,
 )
 from hasteward_galera.evidence import MemberEvidence
 
@@ -77,7 +77,7 @@ def test_a_second_component_is_ignored_only_if_all_of_it_is_empty_and_of_a_new_h
 def test_a_silent_server_may_accept_writes_unless_it_is_proven_not_to(
     one: MemberEvidence, may_write: bool
 ) -> None:
-    assert unasked(seen(one)) == (("db-0",) if may_write else ())
+    assert possible_writers(seen(one)) == (("db-0",) if may_write else ())
 
 
 @pytest.mark.parametrize(

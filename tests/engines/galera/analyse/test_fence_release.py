@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Known
-from hasteward_galera.analyse.release import Stake, is_down, stake_of, would_stop_all
-from hasteward_galera.analyse.verdict import judge
+from hasteward_galera.analyse.authority import decide_authority
+from hasteward_galera.analyse.fence_release import DataAtRisk, data_at_risk, is_down, would_stop_all
 from hasteward_galera.evidence import Evidence, MemberEvidence, SetFacts
 
 from tests.engines.galera.support.galera_evidence import (
@@ -28,8 +28,8 @@ from tests.engines.galera.support.galera_evidence import (
 UP = serving(0, 10, "a")
 
 
-def stake(evidence: Evidence) -> Stake | None:
-    return stake_of(evidence, judge(evidence))
+def stake(evidence: Evidence) -> DataAtRisk | None:
+    return data_at_risk(evidence, decide_authority(evidence))
 
 
 def test_a_cluster_is_not_down_while_a_server_is_primary_or_silent() -> None:
@@ -51,7 +51,7 @@ def test_a_cluster_is_not_down_while_a_server_is_primary_or_silent() -> None:
 def test_the_operator_may_recover_only_if_it_is_proven_to_keep_everything(
     other: MemberEvidence, why: str
 ) -> None:
-    lost = Stake(f"the operator's recovery may overwrite data that only one member has: {why}")
+    lost = DataAtRisk(f"the operator's recovery may overwrite data that only one member has: {why}")
 
     assert stake(seen(stopped(0, 10), other)) == (lost if why else None)
 
@@ -71,7 +71,7 @@ def test_a_member_that_may_have_more_does_not_join(
     other: MemberEvidence, gated: bool, kept_out: bool
 ) -> None:
     stateful_set = Known(SetFacts(2, 1, deletes_claims=False, gated=gated), "api")
-    lost = Stake("joining would overwrite db-1, which may have data that the others lack", ("db-1",))
+    lost = DataAtRisk("joining would overwrite db-1, which may have data that the others lack", ("db-1",))
 
     assert stake(replace(seen(UP, replace(other, pod=NOTHING)), stateful_set=stateful_set)) == (
         lost if kept_out else None

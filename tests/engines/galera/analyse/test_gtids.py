@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_galera.analyse.gtids import Comparison, compare, has_more
+from hasteward_galera.analyse.gtids import GtidComparison, compare, has_more
 from hasteward_galera.evidence import BinlogStart, Gtid, ReplicationFacts
 
 MINE = (Gtid(0, 2, 5),)
-SHARED, ERRANT, UNKNOWN = Comparison(), Comparison(errant=MINE), Comparison(unknown=MINE)
+SHARED, ERRANT, UNKNOWN = GtidComparison(), GtidComparison(errant=MINE), GtidComparison(unknown=MINE)
 
 
 def server(logged: str, applied: str = "") -> ReplicationFacts:
@@ -32,7 +32,7 @@ def server(logged: str, applied: str = "") -> ReplicationFacts:
     ],
 )
 def test_a_transaction_is_errant_unless_the_primary_has_it_or_may_have_forgotten_it(
-    primary: ReplicationFacts, since_its_promotion: Comparison, perhaps_older: Comparison
+    primary: ReplicationFacts, since_its_promotion: GtidComparison, perhaps_older: GtidComparison
 ) -> None:
     assert compare(server("0-2-5"), primary, older=False) == since_its_promotion
     assert compare(server("", "0-2-5"), primary, older=True) == perhaps_older
@@ -60,7 +60,7 @@ def test_the_same_number_from_another_server_is_another_transaction(position: st
     ],
 )
 def test_the_primarys_first_number_tells_what_was_written_before_its_promotion(
-    start: BinlogStart, wanted: list[Comparison]
+    start: BinlogStart, wanted: list[GtidComparison]
 ) -> None:
     assert [
         compare(server("0-2-5"), server("0-1-9"), older=older, start=start) for older in (False, True)

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from hasteward import Known
+from hasteward_galera.analyse.authority import decide_authority
 from hasteward_galera.analyse.hazard import can_halt, hazard_of, unread_flags
-from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import Evidence, OperatorState, SetFacts
 from hasteward_galera.resources import ZERO
 
@@ -35,7 +35,7 @@ APART = {"db-0": OperatorState("U", 9), "db-1": OperatorState("V", 0)}
 
 
 def hazard(evidence: Evidence) -> str:
-    verdict = judge(evidence)
+    verdict = decide_authority(evidence)
     return hazard_of(evidence, verdict, down=not verdict.components)
 
 

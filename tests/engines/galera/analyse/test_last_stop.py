@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 from hasteward import Authority
-from hasteward_galera.analyse.hazard import wrong_start
+from hasteward_galera.analyse.authority import decide_authority
+from hasteward_galera.analyse.hazard import why_bootstrap_is_unsafe
 from hasteward_galera.analyse.last_stop import (
-    Proof,
+    LastStopProof,
     flagged_member,
     former_history,
     may_lack_data,
@@ -20,7 +21,6 @@ from hasteward_galera.analyse.last_stop import (
     stopped_last,
 )
 from hasteward_galera.analyse.standing import Standing
-from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import Evidence, LastStop, MemberEvidence, OperatorState, Position
 from hasteward_galera.resources import ZERO
 
@@ -58,23 +58,23 @@ def chose_db_0(*members: MemberEvidence, **facts: Any) -> Evidence:
 @pytest.mark.parametrize(
     ("other", "proof"),
     [
-        (waiting(1, 9, "ab"), Proof.PROVEN),
-        (waiting(1, 10), Proof.PROVEN),
-        (stopped(1, 9, "ab"), Proof.PROVEN),
-        (member(1), Proof.MISSING),
-        (waiting(1, -1), Proof.MISSING),
-        (waiting(1, 9, joined=True, safe=True), Proof.MISSING),
-        (waiting(1, 11, "ab"), Proof.REFUTED),
-        (waiting(1, 9, "bc"), Proof.REFUTED),
-        (waiting(1, 9, "Ab"), Proof.REFUTED),
-        (stopped(1, 9, "bc"), Proof.REFUTED),
-        (waiting(1, -1, uuid="V"), Proof.REFUTED),
-        (waiting(1, 9, "ab", safe=True), Proof.REFUTED),
-        (empty(1), Proof.REFUTED),
+        (waiting(1, 9, "ab"), LastStopProof.PROVEN),
+        (waiting(1, 10), LastStopProof.PROVEN),
+        (stopped(1, 9, "ab"), LastStopProof.PROVEN),
+        (member(1), LastStopProof.MISSING),
+        (waiting(1, -1), LastStopProof.MISSING),
+        (waiting(1, 9, joined=True, safe=True), LastStopProof.MISSING),
+        (waiting(1, 11, "ab"), LastStopProof.REFUTED),
+        (waiting(1, 9, "bc"), LastStopProof.REFUTED),
+        (waiting(1, 9, "Ab"), LastStopProof.REFUTED),
+        (stopped(1, 9, "bc"), LastStopProof.REFUTED),
+        (waiting(1, -1, uuid="V"), LastStopProof.REFUTED),
+        (waiting(1, 9, "ab", safe=True), LastStopProof.REFUTED),
+        (empty(1), LastStopProof.REFUTED),
     ],
 )
 def test_the_highest_position_is_a_sign_unless_the_members_were_apart(
-    other: MemberEvidence, proof: Proof
+    other: MemberEvidence, proof: LastStopProof
 ) -> None:
     assert stopped_last(seen(LAST, other), LAST) is proof
 
@@ -82,16 +82,16 @@ def test_the_highest_position_is_a_sign_unless_the_members_were_apart(
 @pytest.mark.parametrize(
     ("other", "proof"),
     [
-        (waiting(1, 9, "ab"), Proof.PROVEN),
-        (stopped(1, 9, "ab"), Proof.PROVEN),
-        (waiting(1, 9), Proof.MISSING),
-        (KILLED, Proof.MISSING),
-        (serving(1, 9, "ab", primary=False), Proof.MISSING),
-        (waiting(1, 9, "bc"), Proof.REFUTED),
+        (waiting(1, 9, "ab"), LastStopProof.PROVEN),
+        (stopped(1, 9, "ab"), LastStopProof.PROVEN),
+        (waiting(1, 9), LastStopProof.MISSING),
+        (KILLED, LastStopProof.MISSING),
+        (serving(1, 9, "ab", primary=False), LastStopProof.MISSING),
+        (waiting(1, 9, "bc"), LastStopProof.REFUTED),
     ],
 )
 def test_without_its_position_the_others_must_have_left_it_cleanly(
-    other: MemberEvidence, proof: Proof
+    other: MemberEvidence, proof: LastStopProof
 ) -> None:
     first = member(0, pod=NOTHING)
 
@@ -103,8 +103,8 @@ def test_a_proof_of_this_run_replaces_lost_evidence_but_not_contrary_evidence() 
     lost = replace(seen(first, member(1)), proven_last="db-0")
     contrary = replace(seen(LAST, member(1), waiting(2, 11)), proven_last="db-0")
 
-    assert (flagged_member(lost), stopped_last(lost, first)) == (first, Proof.PROVEN)
-    assert stopped_last(contrary, LAST) is Proof.REFUTED
+    assert (flagged_member(lost), stopped_last(lost, first)) == (first, LastStopProof.PROVEN)
+    assert stopped_last(contrary, LAST) is LastStopProof.REFUTED
 
 
 def test_the_flag_of_the_chosen_member_counts_whichever_number_it_has() -> None:
@@ -194,17 +194,17 @@ def test_only_the_current_recovery_links_a_new_uuid_to_old_data(
 def test_members_that_the_renumbered_member_outlived_are_behind_it_but_captured(
     first: MemberEvidence,
 ) -> None:
-    verdict = judge(chose_db_0(first, stopped(1, 559), stopped(2, 560)))
+    verdict = decide_authority(chose_db_0(first, stopped(1, 559), stopped(2, 560)))
 
     assert (verdict.authority, verdict.newest) == (Authority.PROVABLE, ("db-0",))
     assert verdict.standings == {"db-0": Standing.IN, "db-1": Standing.PRESUMED, "db-2": Standing.PRESUMED}
     assert verdict.reason.endswith("; db-0 still has its data of U, but counts from 0 since its bootstrap")
-    assert judge(chose_db_0(first, KILLED)).authority is Authority.DIVERGED
-    assert judge(chose_db_0(first, waiting(1, 9, "ab"))).authority is Authority.UNDETERMINABLE
+    assert decide_authority(chose_db_0(first, KILLED)).authority is Authority.DIVERGED
+    assert decide_authority(chose_db_0(first, waiting(1, 9, "ab"))).authority is Authority.UNDETERMINABLE
 
 
 def test_a_component_of_the_old_history_does_not_contain_the_renumbered_member() -> None:
-    verdict = judge(chose_db_0(stopped(0, 1, "A", "V"), serving(1, 12, "B"), stopped(2, 20)))
+    verdict = decide_authority(chose_db_0(stopped(0, 1, "A", "V"), serving(1, 12, "B"), stopped(2, 20)))
 
     assert verdict.standings == {"db-0": Standing.OWN, "db-1": Standing.IN, "db-2": Standing.OWN}
 
@@ -232,11 +232,13 @@ def test_a_member_is_behind_another_that_has_gone_further_on_its_branch(
 def test_the_former_history_is_named_like_any_position() -> None:
     evidence = chose_db_0(RENUMBERED, state={"db-0": OperatorState("67a44ea9-63a8", -1)})
 
-    assert "db-0 still has its data of 67a44ea9, but" in judge(evidence).reason
+    assert "db-0 still has its data of 67a44ea9, but" in decide_authority(evidence).reason
 
 
-@pytest.mark.parametrize(("view_since", "proof"), [(9, Proof.PROVEN), (8, Proof.REFUTED)])
-def test_a_split_shows_although_a_killed_member_has_an_outdated_view(view_since: int, proof: Proof) -> None:
+@pytest.mark.parametrize(("view_since", "proof"), [(9, LastStopProof.PROVEN), (8, LastStopProof.REFUTED)])
+def test_a_split_shows_although_a_killed_member_has_an_outdated_view(
+    view_since: int, proof: LastStopProof
+) -> None:
     first = in_view_since(LAST, view_since)
 
     assert stopped_last(seen(first, waiting(1, 9, "ab")), first) is proof
@@ -258,11 +260,13 @@ def test_a_member_that_was_chosen_without_the_flag_is_compared_too(
 ) -> None:
     evidence = recovering(chosen, other, bootstrap_pod="db-0")
 
-    assert bool(wrong_start(evidence, judge(evidence))) is is_wrong
+    assert bool(why_bootstrap_is_unsafe(evidence, decide_authority(evidence))) is is_wrong
 
 
-@pytest.mark.parametrize(("seqno", "proof"), [(5, Proof.PROVEN), (6, Proof.REFUTED)])
-def test_a_member_that_counted_on_after_the_others_gave_it_up_has_split(seqno: int, proof: Proof) -> None:
+@pytest.mark.parametrize(("seqno", "proof"), [(5, LastStopProof.PROVEN), (6, LastStopProof.REFUTED)])
+def test_a_member_that_counted_on_after_the_others_gave_it_up_has_split(
+    seqno: int, proof: LastStopProof
+) -> None:
     witness = in_view_since(waiting(1, 9, "ab"), 5)
     cut_off = in_view_since(waiting(2, seqno, "abc"), 3)
 

@@ -9,9 +9,9 @@ import pytest
 
 from hasteward import Known
 from hasteward_galera.analyse import analyse
-from hasteward_galera.analyse.bootstrap import Choice
-from hasteward_galera.analyse.outage import Course, Outage, Recovery, outage_of, threat
-from hasteward_galera.analyse.verdict import judge
+from hasteward_galera.analyse.authority import decide_authority
+from hasteward_galera.analyse.bootstrap import BootstrapChoice
+from hasteward_galera.analyse.outage import Outage, Recovery, RecoveryStatus, outage_of, threat
 from hasteward_galera.evidence import (
     ClaimFacts,
     Condition,
@@ -41,7 +41,7 @@ JOB_FAILED = "error performing recovery"
 
 
 def recovery(evidence: Evidence) -> Recovery:
-    outage = outage_of(evidence, judge(evidence))
+    outage = outage_of(evidence, decide_authority(evidence))
     assert outage is not None
     return outage.recovery
 
@@ -57,7 +57,7 @@ def with_job(restarts: int) -> MemberEvidence:
     "other", [serving(1, 10, "b"), serving(1, 1, "b", ZERO), member(1, pod=pod(), view_only=True)]
 )
 def test_a_cluster_is_not_down_while_any_server_is_primary(other: MemberEvidence) -> None:
-    assert outage_of(seen(DOWN, other), judge(seen(DOWN, other))) is None
+    assert outage_of(seen(DOWN, other), decide_authority(seen(DOWN, other))) is None
 
 
 @pytest.mark.parametrize(
@@ -70,9 +70,11 @@ def test_a_cluster_is_not_down_while_any_server_is_primary(other: MemberEvidence
 )
 def test_it_is_a_partition_if_all_run_and_none_sees_all(other: MemberEvidence, partitioned: bool) -> None:
     evidence = seen(serving(0, 10, primary=False, size=1), other)
-    start = Choice("db-0", Position("U", 10), (), "db-0 is the most advanced (U:10)")
+    start = BootstrapChoice("db-0", Position("U", 10), (), "db-0 is the most advanced (U:10)")
 
-    assert outage_of(evidence, judge(evidence)) == Outage(start, Recovery(Course.IDLE), partitioned)
+    assert outage_of(evidence, decide_authority(evidence)) == Outage(
+        start, Recovery(RecoveryStatus.IDLE), partitioned
+    )
 
 
 @pytest.mark.parametrize(
@@ -86,7 +88,7 @@ def test_it_is_a_partition_if_all_run_and_none_sees_all(other: MemberEvidence, p
     ],
 )
 def test_an_operator_that_makes_progress_is_left_alone(evidence: Evidence) -> None:
-    assert recovery(evidence) == Recovery(Course.UNDER_WAY)
+    assert recovery(evidence) == Recovery(RecoveryStatus.UNDER_WAY)
 
 
 @pytest.mark.parametrize(
@@ -108,7 +110,7 @@ def test_an_operator_that_makes_progress_is_left_alone(evidence: Evidence) -> No
     ],
 )
 def test_a_recovery_that_will_not_end_is_not_waited_for(evidence: Evidence, why: str) -> None:
-    assert recovery(evidence) == Recovery(Course.STUCK, why)
+    assert recovery(evidence) == Recovery(RecoveryStatus.STUCK, why)
 
 
 @pytest.mark.parametrize(
@@ -127,9 +129,11 @@ def test_an_error_of_the_chosen_server_counts_unless_it_is_from_before_the_boots
     ended = replace(DOWN, cause="bad option")
 
     assert recovery(recovering(ended, bootstrap_pod="db-0")) == Recovery(
-        Course.STUCK, "it starts the cluster from db-0, whose server has ended: bad option"
+        RecoveryStatus.STUCK, "it starts the cluster from db-0, whose server has ended: bad option"
     )
-    assert recovery(recovering(replace(ended, **passing), bootstrap_pod="db-0")) == Recovery(Course.UNDER_WAY)
+    assert recovery(recovering(replace(ended, **passing), bootstrap_pod="db-0")) == Recovery(
+        RecoveryStatus.UNDER_WAY
+    )
 
 
 @pytest.mark.parametrize(
@@ -140,8 +144,8 @@ def test_an_error_of_the_chosen_server_counts_unless_it_is_from_before_the_boots
     ],
 )
 def test_a_recovery_that_would_lose_data_is_not_waited_for(other: MemberEvidence, why: str) -> None:
-    assert recovery(recovering(DOWN, other)) == Recovery(Course.UNSAFE, why)
-    assert recovery(recovering(DOWN, other, suspended=True)) == Recovery(Course.IDLE)
+    assert recovery(recovering(DOWN, other)) == Recovery(RecoveryStatus.UNSAFE, why)
+    assert recovery(recovering(DOWN, other, suspended=True)) == Recovery(RecoveryStatus.IDLE)
 
 
 LEFT_IN_ORDER = (waiting(0, 10, safe=True), waiting(1, 9))
@@ -155,17 +159,17 @@ def noticed(*members: MemberEvidence, status: str = "False", seconds: float = 60
 @pytest.mark.parametrize(
     ("evidence", "course"),
     [
-        (noticed(*LEFT_IN_ORDER), Course.UNDER_WAY),
-        (noticed(*LEFT_IN_ORDER, seconds=61), Course.IDLE),
-        (noticed(*LEFT_IN_ORDER, status="True"), Course.IDLE),
-        (noticed(*LEFT_IN_ORDER, recovery_enabled=False), Course.IDLE),
-        (noticed(LEFT_IN_ORDER[0], replace(stopped(1, 9), gated=True)), Course.IDLE),
-        (noticed(LEFT_IN_ORDER[0], waiting(1, 11)), Course.IDLE),
-        (noticed(waiting(0, 10), waiting(1, 9)), Course.IDLE),
+        (noticed(*LEFT_IN_ORDER), RecoveryStatus.UNDER_WAY),
+        (noticed(*LEFT_IN_ORDER, seconds=61), RecoveryStatus.IDLE),
+        (noticed(*LEFT_IN_ORDER, status="True"), RecoveryStatus.IDLE),
+        (noticed(*LEFT_IN_ORDER, recovery_enabled=False), RecoveryStatus.IDLE),
+        (noticed(LEFT_IN_ORDER[0], replace(stopped(1, 9), gated=True)), RecoveryStatus.IDLE),
+        (noticed(LEFT_IN_ORDER[0], waiting(1, 11)), RecoveryStatus.IDLE),
+        (noticed(waiting(0, 10), waiting(1, 9)), RecoveryStatus.IDLE),
     ],
 )
 def test_a_recovery_is_awaited_only_if_the_operator_is_alive_and_will_be_right(
-    evidence: Evidence, course: Course
+    evidence: Evidence, course: RecoveryStatus
 ) -> None:
     assert recovery(evidence) == Recovery(course)
 
@@ -173,9 +177,9 @@ def test_a_recovery_is_awaited_only_if_the_operator_is_alive_and_will_be_right(
 def test_a_recovery_without_a_flag_is_left_alone_only_once_it_has_chosen() -> None:
     killed = (waiting(0, -1), waiting(1, -1))
 
-    assert recovery(recovering(*LEFT_IN_ORDER)) == Recovery(Course.UNDER_WAY)
+    assert recovery(recovering(*LEFT_IN_ORDER)) == Recovery(RecoveryStatus.UNDER_WAY)
     assert recovery(recovering(*killed)) == Recovery(
-        Course.UNPROVEN, "nothing shows yet that it will find the right member"
+        RecoveryStatus.UNPROVEN, "nothing shows yet that it will find the right member"
     )
     assert analyse(recovering(*killed, bootstrap_pod="db-1")).recovering == (
         "mariadb-operator is starting the cluster from db-1, which is the most advanced"

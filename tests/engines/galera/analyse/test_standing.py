@@ -6,13 +6,13 @@ import pytest
 
 from hasteward import Known, Unread
 from hasteward_galera.analyse.standing import (
-    Holding,
-    Kind,
+    DataKind,
+    MemberContents,
     Reference,
     Standing,
     compare,
     compare_all,
-    holding,
+    contents_of,
 )
 from hasteward_galera.evidence import MemberEvidence, Position, Provenance, Recovered
 from hasteward_galera.resources import ZERO
@@ -58,32 +58,32 @@ FILES = "the evidence of db-0"
 def test_the_position_is_that_of_the_server_else_of_innodb_else_of_grastate(
     one: MemberEvidence, provenance: Provenance, nodes: str, view_read: bool
 ) -> None:
-    held = Holding(Kind.DATA, "U", Position("U", 7), provenance, view(nodes), view_read)
+    held = MemberContents(DataKind.DATA, "U", Position("U", 7), provenance, view(nodes), view_read)
 
-    assert holding(one) == Known(held, "query" if provenance is Provenance.LIVE else FILES)
+    assert contents_of(one) == Known(held, "query" if provenance is Provenance.LIVE else FILES)
 
 
 def test_after_a_crash_grastate_tells_the_history_alone() -> None:
-    assert holding(member(0, files=files())) == Known(Holding(Kind.DATA, "U"), FILES)
+    assert contents_of(member(0, files=files())) == Known(MemberContents(DataKind.DATA, "U"), FILES)
 
 
 @pytest.mark.parametrize(
     ("one", "kind", "proof"),
     [
-        (member(0, claim=NOTHING), Kind.EMPTY, NOTHING.proof),
-        (empty(0), Kind.EMPTY, NOTHING.proof),
-        (member(0, files=files(grastate=None, schemas=())), Kind.EMPTY, FILES),
-        (member(0, files=files(uuid=ZERO, schemas=()), recovered=innodb(-1)), Kind.EMPTY, FILES),
-        (unjoined(0), Kind.UNJOINED, FILES),
-        (unfinished(0), Kind.UNFINISHED, FILES),
+        (member(0, claim=NOTHING), DataKind.EMPTY, NOTHING.proof),
+        (empty(0), DataKind.EMPTY, NOTHING.proof),
+        (member(0, files=files(grastate=None, schemas=())), DataKind.EMPTY, FILES),
+        (member(0, files=files(uuid=ZERO, schemas=()), recovered=innodb(-1)), DataKind.EMPTY, FILES),
+        (unjoined(0), DataKind.UNJOINED, FILES),
+        (unfinished(0), DataKind.UNFINISHED, FILES),
     ],
 )
 def test_a_member_without_a_position_is_empty_only_without_schemas(
-    one: MemberEvidence, kind: Kind, proof: str
+    one: MemberEvidence, kind: DataKind, proof: str
 ) -> None:
-    assert holding(one) == Known(Holding(kind, view_read=True), proof)
-    assert compare(holding(one), reference("abc")) is Standing(kind)
-    assert Standing(kind).holds_nothing_else is (kind is Kind.EMPTY)
+    assert contents_of(one) == Known(MemberContents(kind, view_read=True), proof)
+    assert compare(contents_of(one), reference("abc")) is Standing(kind)
+    assert Standing(kind).holds_nothing_else is (kind is DataKind.EMPTY)
 
 
 @pytest.mark.parametrize(
@@ -104,8 +104,8 @@ def test_a_member_without_a_position_is_empty_only_without_schemas(
     ],
 )
 def test_missing_or_contradictory_evidence_is_not_taken_for_no_data(one: MemberEvidence, why: str) -> None:
-    assert holding(one) == Unread(why)
-    assert compare(holding(one), reference("abc")) is Standing.UNKNOWN
+    assert contents_of(one) == Unread(why)
+    assert compare(contents_of(one), reference("abc")) is Standing.UNKNOWN
 
 
 def reference(nodes: str, *, running: bool = False, replicas: int = 3) -> Reference:
@@ -133,7 +133,7 @@ def reference(nodes: str, *, running: bool = False, replicas: int = 3) -> Refere
 def test_a_lower_seqno_alone_does_not_prove_that_the_data_is_elsewhere(
     one: MemberEvidence, other: Reference, standing: Standing
 ) -> None:
-    assert compare(holding(one), other) is standing
+    assert compare(contents_of(one), other) is standing
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,9 @@ def test_a_lower_seqno_alone_does_not_prove_that_the_data_is_elsewhere(
 def test_data_is_carried_from_one_component_to_the_next(first: MemberEvidence, standing: Standing) -> None:
     members = (first, stopped(1, 8, "bc"), stopped(2, 9, "cd"), stopped(3, 10, "de"))
 
-    found = compare_all({one.name: holding(one) for one in members}, reference("de"), {"db-3": Standing.IN})
+    found = compare_all(
+        {one.name: contents_of(one) for one in members}, reference("de"), {"db-3": Standing.IN}
+    )
 
     assert [found[one.name] for one in members] == [
         standing,

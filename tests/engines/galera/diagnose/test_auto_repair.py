@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
-from hasteward.builtin.triage.request import data_of
+from hasteward.builtin.operator.health.auto_repair import Observation, TriageHistory, decide_repair
+from hasteward.builtin.triage.request import triage_data
 
 from tests.engines.galera.support.galera_heal import stalls
 from tests.engines.galera.support.galera_kit import Stage, World
@@ -34,9 +34,9 @@ def test_a_member_that_stays_broken_is_repaired_unless_maintenance_is_under_way(
     stage = Stage()
     stage.world.spec = {"suspend": suspended}
     trouble(stage.world)
-    found, history = data_of(stage.triage()), None
+    found, history = triage_data(stage.triage()), None
     for minute in (0, 3, 6):
-        history = History.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
+        history = TriageHistory.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
     assert history is not None
 
     decision = decide_repair(history, (), now=history.last.time, scheduled=NOW + timedelta(days=1))

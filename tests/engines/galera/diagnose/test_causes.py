@@ -6,9 +6,9 @@ import pytest
 
 from hasteward import Refused, RestoreOptions
 from hasteward_galera.analyse import analyse
-from hasteward_galera.dump.choose import choose_member
+from hasteward_galera.dump.member_choice import choose_member
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.restore.gates import find_target
+from hasteward_galera.restore.preconditions import find_target
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, found, ids
 

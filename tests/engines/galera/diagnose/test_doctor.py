@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from hasteward import Check, Verdict, testing
+from hasteward import Check, CheckStatus, testing
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
 from hasteward.testing.kubernetes import Result
@@ -35,7 +35,7 @@ def checked(stage: Stage, denied: str = "") -> dict[str, Check]:
 def test_a_cluster_that_is_well_is_ready() -> None:
     found = checked(Stage())
 
-    assert {one.verdict for one in found.values()} == {Verdict.OK}
+    assert {one.verdict for one in found.values()} == {CheckStatus.OK}
     assert found["programs"].what == "db/db-0 has mariadb or mysql, mariadb-dump or mysqldump"
 
 
@@ -44,7 +44,7 @@ def test_a_password_that_the_servers_reject_is_a_problem() -> None:
     denied = Result(b"mariadb mariadb-dump\n", b"ERROR 1045 (28000): Access denied for user 'root'", 1)
     stage.world.database = lambda _pod, argv, _stdin: denied if "--user=root" in argv else None
 
-    assert checked(stage)["restore"].verdict is Verdict.PROBLEM
+    assert checked(stage)["restore"].verdict is CheckStatus.PROBLEM
 
 
 def _latched(world: World) -> None:
@@ -62,13 +62,13 @@ def _deleting(world: World) -> None:
 @pytest.mark.parametrize(
     ("change", "name", "verdict", "command"),
     [
-        (_latched, "operator", Verdict.PROBLEM, "hasteward repair "),
-        (_unrecovered, "operator", Verdict.WARNING, "kubectl patch mariadb db -n db "),
-        (_deleting, "volumes", Verdict.WARNING, "kubectl patch mariadb db -n db "),
+        (_latched, "operator", CheckStatus.PROBLEM, "hasteward repair "),
+        (_unrecovered, "operator", CheckStatus.WARNING, "kubectl patch mariadb db -n db "),
+        (_deleting, "volumes", CheckStatus.WARNING, "kubectl patch mariadb db -n db "),
     ],
 )
 def test_a_setting_that_costs_data_is_named_with_the_command_that_changes_it(
-    change: Callable[[World], None], name: str, verdict: Verdict, command: str
+    change: Callable[[World], None], name: str, verdict: CheckStatus, command: str
 ) -> None:
     stage = Stage()
     change(stage.world)
@@ -82,5 +82,5 @@ def test_a_setting_that_costs_data_is_named_with_the_command_that_changes_it(
 def test_without_the_right_to_roots_secret_no_backup_is_possible() -> None:
     found = checked(Stage(), denied="secrets")
 
-    assert found["login"].verdict is Verdict.PROBLEM
+    assert found["login"].verdict is CheckStatus.PROBLEM
     assert found["login"].remedy == "kubectl auth can-i get secret/db-root -n db"

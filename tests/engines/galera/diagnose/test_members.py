@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Act, Branch, Refused, Remediation, Target
-from hasteward_galera.analyse import Work, analyse, work_of
+from hasteward_galera.analyse import OperatorWork, analyse, work_of
 from hasteward_galera.evidence import Condition, Evidence, MemberEvidence, View
-from hasteward_galera.plan import Kind, repair_plan
+from hasteward_galera.plan import StepKind, repair_plan
 
 from tests.engines.galera.support.galera_evidence import (
     files,
@@ -70,8 +70,8 @@ def test_the_json_has_the_position_with_its_source_and_null_for_what_is_unknown(
     }
 
 
-@pytest.mark.parametrize(("updated", "work"), [("False", Work.UPDATING), ("True", None)])
-def test_a_rolling_update_goes_on_between_two_restarts(updated: str, work: Work | None) -> None:
+@pytest.mark.parametrize(("updated", "work"), [("False", OperatorWork.UPDATING), ("True", None)])
+def test_a_rolling_update_goes_on_between_two_restarts(updated: str, work: OperatorWork | None) -> None:
     assert work_of(seen(*PAIR, updating=True, conditions={"Updated": Condition(updated, "", "")})) is work
 
 
@@ -79,7 +79,7 @@ def test_a_rolling_update_goes_on_between_two_restarts(updated: str, work: Work 
 def test_the_operator_is_suspended_for_a_restart_only_if_the_server_must_be_killed(stalled: bool) -> None:
     evidence = seen(serving(0, 10), serving(1, 10), serving(2, 9, stalled=stalled))
 
-    assert acts(evidence, Remediation.RESTART)[0].kind == (Kind.SUSPEND if stalled else Kind.RESTART)
+    assert acts(evidence, Remediation.RESTART)[0].kind == (StepKind.SUSPEND if stalled else StepKind.RESTART)
 
 
 def test_a_split_is_ended_for_the_very_process_that_was_chosen_and_only_if_all_servers_answer() -> None:
@@ -87,7 +87,7 @@ def test_a_split_is_ended_for_the_very_process_that_was_chosen_and_only_if_all_s
 
     steps = acts(seen(*PAIR, chosen, forced_pod="db-0"), Remediation.PROMOTE)
 
-    assert [act.args for act in steps if act.kind == Kind.REJECT] == [
+    assert [act.args for act in steps if act.kind == StepKind.REJECT] == [
         {"members": "db-0,db-1,db-2", "process": "c"}
     ]
     assert len({act.id for act in steps if act.id and act.member}) == len(steps), (
@@ -101,7 +101,7 @@ def test_a_split_is_ended_for_the_very_process_that_was_chosen_and_only_if_all_s
 def test_a_member_that_the_operator_restarts_is_left_to_it() -> None:
     found = analyse(seen(*PAIR, stopped(2, 9), updating=True)).assessments[2]
 
-    assert (found.remediation, found.reason) == (Remediation.WAIT, Work.UPDATING)
+    assert (found.remediation, found.reason) == (Remediation.WAIT, OperatorWork.UPDATING)
 
 
 @pytest.mark.parametrize(("primary", "donors"), [("db-0", "db-1,db-0"), ("db-1", "db-0,db-1")])

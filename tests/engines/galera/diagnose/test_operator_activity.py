@@ -9,7 +9,7 @@ import pytest
 from hasteward import Health, TriageReport
 from hasteward.domain.errors import Refused
 from hasteward.ports.kubernetes import ApiForbidden
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.plugin import plugin
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, ids
@@ -98,7 +98,7 @@ def test_a_switch_of_the_primary_that_would_not_come_is_not_planned(
     stage.world.among("db-1", "db-2")
     stage.plan(instance=0, force=True)
 
-    assert Kind.SWITCH_PRIMARY not in stage.planned.kinds()
+    assert StepKind.SWITCH_PRIMARY not in stage.planned.kinds()
 
 
 def test_without_the_right_to_query_servers_their_probes_count(stage: Stage) -> None:

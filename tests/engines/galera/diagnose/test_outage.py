@@ -13,7 +13,7 @@ from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward_galera.analyse import analyse
 from hasteward_galera.evidence import BY_STOP
 from hasteward_galera.plan import stop_outage
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 
 from tests.engines.galera.support.galera_evidence import member, seen
 from tests.engines.galera.support.galera_kit import CLUSTER, OTHER, ZERO, Stage, U, found, grastate, ids, node
@@ -36,7 +36,7 @@ def test_stopping_the_servers_leaves_an_existing_suspension_alone() -> None:
 
     (treatment,) = stop_outage(CLUSTER, evidence, analyse(evidence)).treatments
 
-    assert [act.kind for act in treatment.acts] == [Kind.GATE, Kind.STOP_ALL]
+    assert [act.kind for act in treatment.acts] == [StepKind.GATE, StepKind.STOP_ALL]
 
 
 def test_triage_names_the_repair_as_the_next_command(stage: Stage) -> None:
@@ -124,7 +124,7 @@ def test_a_recovery_that_is_stuck_is_taken_over(
 
     stage.plan()
 
-    assert stage.planned.members(Kind.FIRST) == ["db-1"]
+    assert stage.planned.members(StepKind.FIRST) == ["db-1"]
     assert found(stage.triage(deep=True), "galera-operator-stuck").remedy == REPAIR
 
 
@@ -136,7 +136,7 @@ def test_op1082_the_operator_waits_for_a_pod_that_finds_no_node(stage: Stage) ->
 
     stage.plan()
 
-    assert stage.planned.members(Kind.FIRST) == ["db-1"]
+    assert stage.planned.members(StepKind.FIRST) == ["db-1"]
     stuck = found(stage.triage(deep=True), "galera-operator-stuck")
     assert stuck.summary.endswith("it waits for db-2, whose pod cannot be scheduled")
 
@@ -153,7 +153,7 @@ def test_op1701_the_operator_would_start_from_an_empty_volume_because_its_flag_s
     stage.plan()
 
     assert "db-2, which has safe_to_bootstrap" in found(report, "galera-operator-unsafe").summary
-    assert stage.planned.members(Kind.FIRST) == ["db-1"]
+    assert stage.planned.members(StepKind.FIRST) == ["db-1"]
 
 
 def test_a_forced_bootstrap_that_was_left_set_would_start_an_outdated_member(stage: Stage) -> None:
@@ -163,8 +163,8 @@ def test_a_forced_bootstrap_that_was_left_set_would_start_an_outdated_member(sta
 
     stage.plan()
 
-    assert Kind.UNFORCE in stage.planned.kinds()
-    assert stage.planned.members(Kind.FIRST) == ["db-1"]
+    assert StepKind.UNFORCE in stage.planned.kinds()
+    assert stage.planned.members(StepKind.FIRST) == ["db-1"]
     assert "galera-operator-unsafe" in ids(stage.triage(deep=True))
 
 
@@ -190,9 +190,9 @@ def test_op1108_a_member_whose_transfer_was_aborted_is_never_started_from(stage:
     stage.plan()
 
     kinds = stage.planned.kinds()
-    assert stage.planned.members(Kind.FIRST) == ["db-0"]
-    assert stage.planned.members(Kind.CAPTURE) == stage.planned.members(Kind.JOIN) == ["db-1", "db-2"]
-    assert Kind.CAPTURE not in kinds[kinds.index(Kind.FIRST) :]
+    assert stage.planned.members(StepKind.FIRST) == ["db-0"]
+    assert stage.planned.members(StepKind.CAPTURE) == stage.planned.members(StepKind.JOIN) == ["db-1", "db-2"]
+    assert StepKind.CAPTURE not in kinds[kinds.index(StepKind.FIRST) :]
 
 
 def test_op1905_a_higher_seqno_of_another_history_does_not_win(stage: Stage) -> None:
@@ -219,9 +219,9 @@ def test_a_person_chooses_between_two_histories_and_every_branch_is_captured_fir
     stage.plan(promote=chosen, force=True)
 
     kinds = stage.planned.kinds()
-    assert stage.planned.members(Kind.CAPTURE) == captured, "db-0 has nothing that db-1 lacks"
-    assert kinds.index(Kind.STOP_ALL) < kinds.index(Kind.CAPTURE)
-    assert stage.planned.members(Kind.FIRST) == [f"db-{chosen}"]
+    assert stage.planned.members(StepKind.CAPTURE) == captured, "db-0 has nothing that db-1 lacks"
+    assert kinds.index(StepKind.STOP_ALL) < kinds.index(StepKind.CAPTURE)
+    assert stage.planned.members(StepKind.FIRST) == [f"db-{chosen}"]
 
 
 def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> None:
@@ -234,7 +234,7 @@ def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> No
     assert report.authority is Authority.DIVERGED
     assert found(report, "galera-all-down").remedy == REPAIR
     stage.plan(promote=2, force=True)
-    assert len(stage.planned.members(Kind.CAPTURE)) == 3
+    assert len(stage.planned.members(StepKind.CAPTURE)) == 3
 
 
 def test_a_member_that_is_only_likely_to_be_behind_is_given_up_by_a_person(stage: Stage) -> None:
@@ -253,7 +253,7 @@ def test_a_member_that_is_only_likely_to_be_behind_is_given_up_by_a_person(stage
         "but db-2 may have data that it lacks; to start the cluster from it nevertheless: --promote 1 --force"
     )
     stage.plan(promote=1, force=True)
-    assert "db-2" in stage.planned.members(Kind.CAPTURE)
+    assert "db-2" in stage.planned.members(StepKind.CAPTURE)
 
 
 def test_of_two_members_with_the_same_data_the_one_with_space_on_its_volume_starts(stage: Stage) -> None:
@@ -261,7 +261,7 @@ def test_of_two_members_with_the_same_data_the_one_with_space_on_its_volume_star
     stage.world.servers["db-0"].free = 0
 
     stage.plan()
-    assert stage.planned.members(Kind.FIRST) == ["db-1"]
+    assert stage.planned.members(StepKind.FIRST) == ["db-1"]
 
     stage.world.servers["db-1"].free = 0
     with pytest.raises(Refused, match="the volume of db-0 is full") as caught:
@@ -290,7 +290,7 @@ def test_a_deleted_claim_is_proof_that_its_data_is_given_up(stage: Stage) -> Non
 
     stage.plan()
 
-    assert stage.planned.members(Kind.FIRST) == ["db-1"]
+    assert stage.planned.members(StepKind.FIRST) == ["db-1"]
 
 
 def test_a_policy_that_deletes_volumes_on_a_scale_down_stops_the_repair(stage: Stage) -> None:

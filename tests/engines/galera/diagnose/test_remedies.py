@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from hasteward import plugins
-from hasteward.cli import parser
+from hasteward.cli.parsing import parser
 from hasteward.cli.render.hints import hint_lines
 
 from tests.engines.galera.support.galera_kit import OTHER, ZERO, Stage, U, World, grastate, gvwstate, node

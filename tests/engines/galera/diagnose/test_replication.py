@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from hasteward import Authority, Json, Known, Refused, Severity
-from hasteward.builtin.operator.auto_repair import Observation
-from hasteward.builtin.triage.request import data_of
-from hasteward.builtin.triage.verdict import verdict
+from hasteward.builtin.operator.health.auto_repair import Observation
+from hasteward.builtin.triage.request import triage_data
+from hasteward.builtin.triage.state import state_and_reason
 from hasteward.cli.render.hints import hint_lines
-from hasteward_galera.analyse.replicas import notes
-from hasteward_galera.analyse.replication import confirm_primary, operator_work
+from hasteward_galera.analyse.replicas import replica_notes
+from hasteward_galera.analyse.replication_primary import confirm_primary, operator_work
 from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.replication import collect_replication, on_primary
 from hasteward_galera.evidence import Condition, ReplicationEvidence
@@ -93,7 +93,10 @@ def test_a_fault_of_a_replica_is_named_with_its_remedy(
 ) -> None:
     report = staged(replica).triage()
 
-    assert (verdict(data_of(report))[0], ids(report)) == ("unhealthy", [f"replication-{finding}", LIMITS])
+    assert (state_and_reason(triage_data(report))[0], ids(report)) == (
+        "unhealthy",
+        [f"replication-{finding}", LIMITS],
+    )
     assert (report.authority, report.diagnoses[0].summary) == (Authority.PROVABLE, f"db-2 {summary}")
     assert remedy in report.diagnoses[0].remedy
 
@@ -220,7 +223,7 @@ def test_no_replica_is_given_up_while_the_primary_is_down() -> None:
 
     report = stage.triage()
 
-    assert verdict(data_of(report)) == ("unhealthy", "db-0 is down")
+    assert state_and_reason(triage_data(report)) == ("unhealthy", "db-0 is down")
     assert [commands(one.remedy) for one in report.diagnoses] == [
         ["kubectl logs db-0"],
         ["kubectl logs db-2"],
@@ -231,7 +234,7 @@ def test_a_primary_that_takes_no_writes_is_a_fault_outside_of_maintenance() -> N
     full, wanted = staged(), {"maintenance": {"enabled": True, "readOnly": True}}
     full.world.servers["db-0"].free = 0
 
-    assert verdict(data_of(full.triage())) == ("unhealthy", "the volume of db-0 is full")
+    assert state_and_reason(triage_data(full.triage())) == ("unhealthy", "the volume of db-0 is full")
     assert ids(staged({}, {"read_only": 1}).triage()) == ["replication-read-only", LIMITS]
     assert staged({}, {"read_only": 1}, spec=wanted).triage().healthy
 
@@ -283,7 +286,7 @@ def test_no_member_is_stopped_and_the_operator_starts_no_repair() -> None:
     stage.world.stop("db-2")
     context, report = stage.context(), stage.triage()
 
-    seen = Observation.of(data_of(report), context.clock.now())
+    seen = Observation.of(triage_data(report), context.clock.now())
 
     assert (seen.treated, seen.refusal) == ((), report.unrepaired)
     assert plugin.plan_stop(context, CLUSTER, report).treatments == ()
@@ -294,13 +297,13 @@ def test_the_plan_of_a_restore_says_which_replica_will_miss_it() -> None:
     stage.world.servers["db-1"].answers = False
     late = evidence(staged({"Seconds_Behind_Master": 99}))
 
-    assert notes(evidence(stage), writes=True) == [
+    assert replica_notes(evidence(stage), writes=True) == [
         "db-0 is the primary",
         "db-1 may miss this change: it could not be queried",
         f"db-2 will miss this change until it replicates again: it has stopped its I/O thread: {ERROR_1236}",
         "db-2 has transactions that the primary lacks",
     ]
-    assert [notes(late, writes=writes)[1] for writes in (True, False)] == [
+    assert [replica_notes(late, writes=writes)[1] for writes in (True, False)] == [
         "db-2 gets this change late: it is 99 s behind the primary (threshold 60 s)",
         "db-2 is 99 s behind the primary (threshold 60 s)",
     ]

@@ -9,7 +9,7 @@ import pytest
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
 from hasteward_galera.facts.logs import decisive_line
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 
 from tests.engines.galera.support.galera_kit import OTHER, ZERO, Server, Stage, U, found, grastate, ids
 
@@ -24,7 +24,7 @@ def choices(stage: Stage, **request: Any) -> list[str]:
 
 
 def captured(stage: Stage) -> list[str]:
-    return sorted(stage.planned.members(Kind.CAPTURE))
+    return sorted(stage.planned.members(StepKind.CAPTURE))
 
 
 def job_fails(stage: Stage, restarts: int) -> None:
@@ -65,8 +65,8 @@ def test_damaged_files_are_captured_before_they_are_deleted_and_before_any_serve
     kinds = stage.planned.kinds()
     lasting = next(act for act in stage.planned.acts if act.reversal is Reversal.FORWARD_ONLY)
     assert captured(stage) == ["db-2"]
-    assert kinds.index(Kind.CAPTURE) < kinds.index(Kind.CLEAR)
-    assert (lasting.kind, lasting.member) == (Kind.CLEAR, "db-2")
+    assert kinds.index(StepKind.CAPTURE) < kinds.index(StepKind.CLEAR)
+    assert (lasting.kind, lasting.member) == (StepKind.CLEAR, "db-2")
     assert "InnoDB: corrupted" in lasting.text
 
 
@@ -129,7 +129,7 @@ def test_if_no_files_can_be_opened_any_member_can_be_chosen_and_none_is_emptied(
     assert choices(stage) == [f"--promote {number} --force" for number in range(3)]
     stage.plan(promote=1, force=True)
     assert captured(stage) == ["db-0", "db-1", "db-2"]
-    assert Kind.CLEAR not in stage.planned.kinds()
+    assert StepKind.CLEAR not in stage.planned.kinds()
 
 
 @pytest.mark.parametrize("saved", [grastate(U, 90), grastate(ZERO), "", "rubbish"])
@@ -164,7 +164,7 @@ def test_under_the_zero_uuid_writes_end_before_the_stop_and_all_are_captured(sta
     assert found(stage.triage(), "galera-zero-history").remedy == REPAIR
     assert choices(stage) == [f"--promote {number} --force" for number in range(3)]
     stage.plan(promote=0, force=True)
-    assert stage.planned.kinds()[3] == Kind.REJECT
+    assert stage.planned.kinds()[3] == StepKind.REJECT
     assert stage.approval.plans[-1].steps[4].reversal is Reversal.FORWARD_ONLY
     assert captured(stage) == ["db-0", "db-1", "db-2"]
 

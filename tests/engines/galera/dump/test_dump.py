@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from hasteward import PodRef, Refused, RunFailed, SourceLost, testing
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
 from hasteward.testing.reporter import RecordingReporter
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from hasteward import Algorithm, DumpProof, DumpSink, PodRef, SectionWriter
-from hasteward.pipelines.escrow import Escrow
+from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.testing import Result, World
 from hasteward.testing.conformance import ExtractConformance
 from hasteward_galera.plugin import plugin

@@ -16,12 +16,12 @@ import pytest
 from local_servers import mariadb_11_8
 
 from hasteward import PODS, PodRef, RunFailed, Warned
-from hasteward.pipelines.dump_choice import choose
-from hasteward.pipelines.escrow import Escrow
-from hasteward.pipelines.extract import extract
+from hasteward.pipelines.backup.escrow import Escrow
+from hasteward.pipelines.extract.run import extract
+from hasteward.pipelines.snapshots.dump_choice import choose_dump
 from hasteward.testing import load_engine
 from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward_galera.capture import Stopped, save_datadir
+from hasteward_galera.capture import StoppedMember, save_datadir
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import DATA, pod_of
 
@@ -72,12 +72,12 @@ class Member(Steward):
         context = self.context()
         escrow = Escrow(ENGINE, context, CLUSTER, self.repository, identity={})
         save_datadir(
-            context, escrow, Stopped("db-0", 0, pod_of(CLUSTER, "db-0"), DATA, "mariadb"), lambda: None
+            context, escrow, StoppedMember("db-0", 0, pod_of(CLUSTER, "db-0"), DATA, "mariadb"), lambda: None
         )
 
     def extract(self) -> str:
         """Return the dump of the capture."""
-        files = choose(ENGINE, self.repository, "latest", ENGINE.layout({}), cluster=CLUSTER, instance=0)
+        files = choose_dump(ENGINE, self.repository, "latest", ENGINE.layout({}), cluster=CLUSTER, instance=0)
         dump = extract(ENGINE, self.context(), CLUSTER, self.repository, files)
         assert dump is not None
         return self.repository.files[dump.snapshot.id].decode()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.kit.answers import Answer
+from hasteward.kit.processes.answers import Answer
 from hasteward_galera.evidence import Grastate, Position, View
 from hasteward_galera.facts.galera import (
     parse_grastate,

@@ -12,9 +12,9 @@ import sweeps
 from hasteward import testing
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.repair import run as operation
 from hasteward.pipelines.repair.run import RepairResult
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.context import Depth
 from hasteward.testing.conformance.base import kills
 from hasteward.testing.conformance.heal import HealConformance

@@ -12,7 +12,7 @@ import sweeps
 from worst_moment import Point, play, points, sweep
 
 from hasteward import PODS, Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
-from hasteward.pipelines.undo import undo
+from hasteward.pipelines.undo.run import undo
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate, ungated

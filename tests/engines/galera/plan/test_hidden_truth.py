@@ -17,12 +17,19 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Unread
 from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.pipelines.repair.decision import Decision
+from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
-from hasteward_galera.analyse import Analysis, Choice, Standing, analyse, choose, positions
+from hasteward_galera.analyse import (
+    Analysis,
+    BootstrapChoice,
+    Standing,
+    analyse,
+    choose_bootstrap_member,
+    joining_positions,
+)
 from hasteward_galera.diagnose import report
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.plan import Kind, repair_plan
+from hasteward_galera.plan import StepKind, repair_plan
 
 from tests.engines.galera.support.galera_kit import CLUSTER
 from tests.engines.galera.support.galera_model import (
@@ -54,7 +61,7 @@ class Seen:
         said, analysis = report(CLUSTER, evidence), analyse(evidence)
         decision = decide(said, request)
         plan = RepairPlan(())
-        if isinstance(decision, Decision):
+        if isinstance(decision, RepairDecision):
             with suppress(Refused):
                 plan = repair_plan(CLUSTER, evidence, analysis, decision.targets, "run")
         return cls(evidence, analysis, plan)
@@ -92,10 +99,10 @@ def check_member(truth: dict[str, set[int]], treatment: Treatment, request: Repa
     """Check a plan in which one member joins a running cluster."""
     name, kinds = treatment.target.member, [act.kind for act in treatment.acts]
     lost = truth[name] - set().union(*(data for other, data in truth.items() if other != name))
-    if Kind.CLEAR in kinds and lost:
+    if StepKind.CLEAR in kinds and lost:
         assert request.force, f"{name} alone holds {lost}, and nobody insisted"
-        assert kinds.index(Kind.CAPTURE) < kinds.index(Kind.CLEAR), "captured before it is lost"
-    if Kind.RESTART in kinds:
+        assert kinds.index(StepKind.CAPTURE) < kinds.index(StepKind.CLEAR), "captured before it is lost"
+    if StepKind.RESTART in kinds:
         assert not lost, "who comes back may be overwritten by Galera itself"
 
 
@@ -103,7 +110,9 @@ def check_start(world: World, seen: Seen, treatment: Treatment, request: RepairR
     """Check a plan in which one member bootstraps and all others join it."""
     first = next(one for one in world.nodes if one.name == treatment.target.member)
     kinds = [act.kind for act in treatment.acts]
-    captured = {act.member for act in treatment.acts[: kinds.index(Kind.START)] if act.kind == Kind.CAPTURE}
+    captured = {
+        act.member for act in treatment.acts[: kinds.index(StepKind.START)] if act.kind == StepKind.CAPTURE
+    }
     kept = world.acknowledged(first).union(
         *(world.acknowledged(one) for one in world.nodes if one.name in captured)
     )
@@ -111,16 +120,18 @@ def check_start(world: World, seen: Seen, treatment: Treatment, request: RepairR
         lacked = world.acknowledged(other) - world.acknowledged(first)
         assert not lacked or request.force, f"{other.name} loses {lacked}, and nobody insisted"
         assert world.acknowledged(other) <= kept, f"{other.name} loses {lacked}, which was not captured"
-    assert {act.member for act in treatment.acts if act.kind == Kind.CLEAR} <= captured
+    assert {act.member for act in treatment.acts if act.kind == StepKind.CLEAR} <= captured
     assert not (
-        first.damaged and Kind.CLEAR in kinds and seen.evidence.members[world.nodes.index(first)].damaged
+        first.damaged and StepKind.CLEAR in kinds and seen.evidence.members[world.nodes.index(first)].damaged
     )
-    if any(one.up and one.component >= 0 for one in world.nodes) and Kind.HOLD in kinds:
-        assert kinds.index(Kind.REJECT) < kinds.index(Kind.HOLD), "no commit comes after the target's last"
+    if any(one.up and one.component >= 0 for one in world.nodes) and StepKind.HOLD in kinds:
+        assert kinds.index(StepKind.REJECT) < kinds.index(StepKind.HOLD), (
+            "no commit comes after the target's last"
+        )
         return  # all others receive its data
-    start = choose(seen.evidence, seen.analysis.verdict, force=True, wanted=first.name)
-    assert isinstance(start, Choice)
-    for name in positions(seen.analysis.verdict, start):
+    start = choose_bootstrap_member(seen.evidence, seen.analysis.verdict, force=True, wanted=first.name)
+    assert isinstance(start, BootstrapChoice)
+    for name in joining_positions(seen.analysis.verdict, start):
         # It joins by IST, so its data must be a prefix of the bootstrapping member's.
         own = next(one for one in world.nodes if one.name == name)
         assert own.data == first.data[: len(own.data)], (
@@ -232,10 +243,13 @@ def test_a_start_that_needs_force_names_what_is_captured() -> None:
     evidence = shown(split, SEEN)
     verdict = analyse(evidence).verdict
 
-    timid, forced = choose(evidence, verdict), choose(evidence, verdict, force=True)
+    timid, forced = (
+        choose_bootstrap_member(evidence, verdict),
+        choose_bootstrap_member(evidence, verdict, force=True),
+    )
 
-    assert not isinstance(timid, Choice)
-    assert isinstance(forced, Choice)
+    assert not isinstance(timid, BootstrapChoice)
+    assert isinstance(forced, BootstrapChoice)
     assert "db-2" in {*forced.captures, forced.member}
     assert forced.needs_force
     for number in range(3):

@@ -6,7 +6,7 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 
 from tests.engines.galera.support.galera_kit import OTHER, Stage, gvwstate, node
 
@@ -53,7 +53,7 @@ def test_everything_before_the_volume_is_emptied_can_be_taken_back(stage: Stage)
     stage.plan()
 
     lasting = next(act for act in stage.planned.acts if act.reversal is Reversal.FORWARD_ONLY)
-    assert (lasting.kind, lasting.member) == (Kind.CLEAR, "db-2")
+    assert (lasting.kind, lasting.member) == (StepKind.CLEAR, "db-2")
 
 
 def test_an_untargeted_repair_treats_the_member_that_needs_it(stage: Stage) -> None:
@@ -114,8 +114,8 @@ def test_a_branch_is_given_up_only_by_force_and_after_its_capture(stage: Stage) 
     stage.plan(instance=2, force=True)
 
     kinds = stage.planned.kinds()
-    assert stage.planned.members(Kind.CAPTURE) == ["db-2"]
-    assert kinds[kinds.index(Kind.CAPTURE) + 1] == Kind.CLEAR
+    assert stage.planned.members(StepKind.CAPTURE) == ["db-2"]
+    assert kinds[kinds.index(StepKind.CAPTURE) + 1] == StepKind.CLEAR
     assert stage.approval.plans[-1].gives_up == (
         "the branch of db-2, its data at 99999999:100, last with db-2; captured first",
     )

@@ -18,13 +18,13 @@ import sweeps
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import Refused, Unproven
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.kit.answers import split_answers
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.restore import RestoreParameters, restore
-from hasteward.pipelines.undo import undo
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.kit.processes.answers import split_answers
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.undo.run import undo
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES, PodRef
@@ -34,7 +34,7 @@ from hasteward_galera.facts.galera import parse_files, parse_recovered
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.plugin import plugin
 from hasteward_sql import mysql
-from hasteward_sql.mysql.swap import finish_interrupted
+from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE
 from tests.engines.galera.support.galera_real import Node, Steward, as_this_user
@@ -128,7 +128,7 @@ def test_a_round_trip_by_content_on_galera(shop: Node, steward: Steward) -> None
     """The dump restores into its own cluster, and contains neither wsrep_* tables nor global_priv."""
     saved, before = shop.content("shop", "other"), shop.committed()
     steward.backup()
-    bracket = manifest_of(steward.repository, backups(steward.repository, SnapshotFilter())[0]).catalog[
+    bracket = manifest_of(steward.repository, list_backups(steward.repository, SnapshotFilter())[0]).catalog[
         "wsrep"
     ]
     shop.sql("DROP TABLE shop.log; DELETE FROM shop.item; DROP DATABASE other; DROP USER clerk@'%';")

@@ -8,8 +8,8 @@ import pytest
 
 from hasteward import Refused, RestoreOptions, testing
 from hasteward.domain.errors import HastewardError, Unproven
-from hasteward.pipelines.restore import RestoreParameters, restore
-from hasteward.pipelines.undo import undo
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.undo.run import undo
 from hasteward.testing.faults import away
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, PASSWORD, World
@@ -101,7 +101,7 @@ def test_a_member_that_cannot_count_stops_a_restore(site: Site) -> None:
 
 
 def test_where_the_member_was_before_and_after_is_kept_with_the_backup(site: Site) -> None:
-    from hasteward.pipelines.manifests import manifest_of
+    from hasteward.pipelines.snapshots.manifests import manifest_of
 
     manifest = manifest_of(site.repository, site.proven()[0])
 

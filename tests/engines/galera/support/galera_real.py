@@ -15,8 +15,8 @@ from typing import Any
 
 from local_servers import free_port, of_users
 
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing.clock import VirtualClock

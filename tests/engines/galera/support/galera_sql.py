@@ -16,8 +16,8 @@ from typing import Any
 
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing.kubernetes import Result
-from hasteward_sql.mysql import catalog, client
-from hasteward_sql.mysql.split import END_MARKER
+from hasteward_sql.mysql.collect import catalog, client
+from hasteward_sql.mysql.dump.schema_splitter import END_MARKER
 
 _NAME = r"`((?:[^`]|``)*)`"
 _TWO = rf"{_NAME}\.{_NAME}"
@@ -54,7 +54,7 @@ class Schema:
     @property
     def marks(self) -> dict[str, bytes] | None:
         """The rows of the marker table."""
-        return self.own.get(catalog.MARK)
+        return self.own.get(catalog.MARKER_TABLE)
 
     @property
     def picture(self) -> Any:
@@ -278,7 +278,7 @@ class Database:
 
     def _has_mark(self, found: re.Match[str]) -> list[str]:
         schema = self.schemas.get(bytes.fromhex(found[1]).decode())
-        return [] if schema is None or schema.marks is None else [_hex(catalog.MARK)]
+        return [] if schema is None or schema.marks is None else [_hex(catalog.MARKER_TABLE)]
 
     def _read_marks(self, found: re.Match[str]) -> list[str]:
         marks = self._schema(found[1]).own[found[2]]
@@ -368,7 +368,7 @@ class Database:
         schema = self._schema(found[1])
         if schema.marks is not None:
             raise SqlError(f"ERROR 1050 (42S01): Table '{found[2]}' already exists")
-        schema.own[catalog.MARK] = {}
+        schema.own[catalog.MARKER_TABLE] = {}
 
     def _make_witness(self, found: re.Match[str]) -> None:
         self._schema(found[1])

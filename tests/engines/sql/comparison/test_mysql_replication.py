@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from local_servers import free_port
 
-from hasteward_sql.mysql.quoting import quoted
+from hasteward_sql.mysql.facts.quoting import quoted
 
 from tests.engines.sql.comparison.support.comparison_kit import DATABASE, ORDERS, Server, Shop
 from tests.engines.standalone.support.standalone_kit import PASSWORD, MariaDB

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from hasteward import Untried
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.standalone.support import standalone_kit
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from hasteward_sql.mysql import spans
+from hasteward_sql.mysql.facts import table_offsets
 
 from tests.engines.sql.mysql.support.inventory import accounts, differences, objects
 from tests.engines.standalone.support import standalone_kit
@@ -79,7 +79,7 @@ def by_the_raw_tool(source: Any, target: Any) -> dict[str, str]:
 def cut_everywhere(steward: Any) -> None:
     """Back up with every table counting as large, and restore through four sessions from now on."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(spans, "LARGE", 1)
+        patch.setattr(table_offsets, "LARGE", 1)
         steward.backup()
     steward.tuning = replace(steward.tuning, parallel=4)
 

@@ -14,7 +14,7 @@ import pytest
 import sweeps
 
 from hasteward.domain.errors import DependencyError, Refused, Untried
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support.postgres_kit import drill
 

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support import regress_kit
 from tests.engines.sql.postgresql.support.postgres_kit import drill, exported, programs_of

@@ -12,9 +12,9 @@ import pytest
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Progress
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import DATABASES, Postgres, programs_of
@@ -39,7 +39,7 @@ def damage(server: Postgres) -> None:
 
 
 def digests(keeper: Any) -> dict[str, str]:
-    entry = backups(keeper.repository, SnapshotFilter(type="backup"))[0]
+    entry = list_backups(keeper.repository, SnapshotFilter(type="backup"))[0]
     return {section.key: section.digest for section in manifest_of(keeper.repository, entry).sections}
 
 

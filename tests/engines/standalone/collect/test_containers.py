@@ -18,8 +18,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.container import LABEL_PREFIX
-from hasteward.kit.streaming import stream_mark
+from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.host import HostRef
 from hasteward.testing.faults import Killed
 from hasteward_lab.conformance import Hasteward, cheap_repository

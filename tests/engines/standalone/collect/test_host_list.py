@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from hasteward import HostRef, Refused
-from hasteward_standalone.collect.primary import find_server
-from hasteward_standalone.facts import choice
+from hasteward_standalone.collect.connection.primary import find_server
+from hasteward_standalone.facts import parse_settings
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support import standalone_kit
@@ -55,12 +55,12 @@ def test_a_run_stays_with_its_primary_and_the_next_refuses_two(
 ) -> None:
     keeper.options["db_host"] = hosts(standby, app)
     context = keeper.context()
-    chosen = find_server(context, standalone_kit.CLUSTER, choice(context.options))
+    chosen = find_server(context, standalone_kit.CLUSTER, parse_settings(context.options))
     assert chosen.login.address.port == app.port
 
     standby.psql("SELECT pg_promote()")
 
-    assert find_server(context, standalone_kit.CLUSTER, choice(context.options)) == chosen
+    assert find_server(context, standalone_kit.CLUSTER, parse_settings(context.options)) == chosen
     with pytest.raises(Refused, match=f"{standby.port} is a primary; .*{app.port} is a primary"):
         keeper.backup()
 
@@ -94,4 +94,4 @@ def test_a_shell_that_asks_for_a_writable_server_reaches_the_primary(
     keeper.options |= {"db_host": hosts(app, app), "secret_file": None}
     context = keeper.context()
 
-    assert not find_server(context, standalone_kit.CLUSTER, choice(context.options)).in_recovery
+    assert not find_server(context, standalone_kit.CLUSTER, parse_settings(context.options)).in_recovery

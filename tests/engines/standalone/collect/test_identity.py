@@ -12,8 +12,8 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
-from hasteward.domain.identity import Identity
-from hasteward.pipelines.owner import identify
+from hasteward.domain.snapshots.identity import Identity
+from hasteward.pipelines.snapshots.ownership import identify
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.standalone.support import standalone_kit

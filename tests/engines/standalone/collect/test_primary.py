@@ -13,9 +13,9 @@ from hasteward.app.world import World
 from hasteward.ports.request import Access, Confirmation
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_sql.postgresql.facts.role import ServerRole
-from hasteward_standalone.collect import place
-from hasteward_standalone.evidence import read
-from hasteward_standalone.facts import choice
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.evidence import parse_spec
+from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.facts.primary import choose_primary
 
 PRIMARY = ServerRole("71", in_recovery=False, started="03:00", timeline=2)
@@ -54,7 +54,7 @@ def test_a_doubtful_primary_is_refused(
 
 
 def test_each_host_has_its_own_port_or_the_common_one() -> None:
-    wanted = choice(
+    wanted = parse_settings(
         {"db_type": "postgres", "db_port": 6, "db_host": "a, b:7,a:6,[::1]:8,fd00::1:9,/run/pg:5"}
     )
 
@@ -79,13 +79,13 @@ def test_each_host_has_its_own_port_or_the_common_one() -> None:
 )
 def test_members_that_are_named_wrongly_get_one_error(options: dict[str, Any], message: str) -> None:
     with pytest.raises(InvalidInput, match=message) as caught:
-        choice({"db_type": "postgres", **options})
+        parse_settings({"db_type": "postgres", **options})
     assert "secret" not in caught.value.message
 
 
 def test_an_object_has_a_selector_or_a_target() -> None:
     with pytest.raises(InvalidInput, match="selector excludes"):
-        read({"spec": {"dbType": "postgres", "selector": "a=b", "target": "c"}})
+        parse_spec({"spec": {"dbType": "postgres", "selector": "a=b", "target": "c"}})
 
 
 def test_without_a_primary_to_ask_for_a_selector_must_match_one_pod() -> None:
@@ -98,7 +98,11 @@ def test_without_a_primary_to_ask_for_a_selector_must_match_one_pod() -> None:
     cluster = ClusterRef("standalone", "db", "a")
     mariadb = {"db_type": "mariadb", "container": "database"}
 
-    assert place(context, cluster, choice(mariadb | {"selector": "role=b"})) == PodRef("db", "b", "database")
-    assert place(context, cluster, choice({"db_type": "postgres"})) == PodRef("db", "a", "database")
+    assert find_place(context, cluster, parse_settings(mariadb | {"selector": "role=b"})) == PodRef(
+        "db", "b", "database"
+    )
+    assert find_place(context, cluster, parse_settings({"db_type": "postgres"})) == PodRef(
+        "db", "a", "database"
+    )
     with pytest.raises(Refused, match="it matches a, b"):
-        place(context, cluster, choice(mariadb | {"selector": "role"}))
+        find_place(context, cluster, parse_settings(mariadb | {"selector": "role"}))

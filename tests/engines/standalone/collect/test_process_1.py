@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.kit import orphans
+from hasteward.kit.processes import orphans
 from hasteward_sql import parallel
 from hasteward_sql.postgresql.collect import programs
-from hasteward_sql.postgresql.dump import stream
-from hasteward_sql.postgresql.restore import swap
-from hasteward_standalone.collect import servers
+from hasteward_sql.postgresql.dump import dump_program
+from hasteward_sql.postgresql.restore.server import swap
+from hasteward_standalone.collect.connection import servers
 
 SHELLS = [shell for shell in ("dash", "bash") if shutil.which(shell)]
 #: Sends the signal that the wrapper would, and ends late. The swap's second psql is left out.
@@ -39,8 +39,8 @@ sleep .2
         pytest.param(orphans._KILL_OTHER_STREAMS, ["no-such-mark", "run"], "grep", id="orphans"),
         pytest.param(parallel._SCRIPT, [], "nproc", id="cores"),
         pytest.param(servers._VARIABLES, ["-", "SOME"], "cat", id="variables"),
-        pytest.param(stream._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
-        pytest.param(stream._IN_SNAPSHOT, ["echo snapshot >&5", "", "pg_dump"], "pg_dump", id="dump"),
+        pytest.param(dump_program._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
+        pytest.param(dump_program._IN_SNAPSHOT, ["echo snapshot >&5", "", "pg_dump"], "pg_dump", id="dump"),
         pytest.param(swap._SCRIPT, ["db", "sql", "ender", "-W"], "psql", id="swap"),
     ],
 )

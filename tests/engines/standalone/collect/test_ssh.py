@@ -17,7 +17,7 @@ from local_servers import free_port
 from ssh_server import needs_ssh, sshd
 
 from hasteward.domain.errors import HastewardError, RunFailed
-from hasteward.kit.streaming import stream_mark
+from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.host import HostRef
 
 from tests.engines.standalone.support import standalone_kit

@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.inventory import differences
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.verdict import VerifyResult
-from hasteward.pipelines.verify import VerifyParameters, verify
+from hasteward.domain.backups.inventory import differences
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.verify.run import VerifyParameters, verify
+from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward_standalone.drill.inventory import TarInventory
 
 from tests.engines.standalone.support import standalone_kit

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from hasteward import Refused
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_standalone.collect.checks import checks
 
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.gaps import BackupGap
-from hasteward.domain.snapshot import entries
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.listing import entries
 
 from tests.engines.standalone.dump.test_files_tree import behind
 from tests.engines.standalone.support import standalone_kit

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from hasteward.builtin.prune.rules import decide
+from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import entries
-from hasteward.pipelines.catalog import with_selection
+from hasteward.domain.snapshots.listing import entries
+from hasteward.pipelines.snapshots.catalog import with_selection
 
 from tests.engines.standalone.support import standalone_kit
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures

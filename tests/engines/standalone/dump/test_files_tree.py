@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.restic.tree import unread
-from hasteward.builtin.check.damage import by_cluster, damaged
+from hasteward.adapters.restic.tree import incomplete_reasons
+from hasteward.builtin.check.damage import by_cluster, find_damaged_backups
 from hasteward.builtin.prune.leftovers import leftovers
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
-from hasteward.domain.snapshot import entries
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.listing import entries
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.standalone.restore.test_files import fill, picture, spoil
 from tests.engines.standalone.support import standalone_kit
@@ -58,7 +58,11 @@ def test_a_directory_is_saved_file_by_file_and_comes_back(
         ("here/shop-db/files.tar", True, False),
         ("here/shop-db/files.tar", True, True),
     ]
-    assert (leftovers(listed), damaged(listed, ()), by_cluster(listed, ())[0].count) == (set(), [], 2)
+    assert (leftovers(listed), find_damaged_backups(listed, ()), by_cluster(listed, ())[0].count) == (
+        set(),
+        [],
+        2,
+    )
 
 
 def test_trees_and_streams_are_one_series_and_either_is_restored_anywhere(walked: Any, site: Path) -> None:
@@ -100,7 +104,7 @@ def test_a_file_that_cannot_be_read_leaves_no_backup(walked: Any, site: Path, tm
         walked.backup()
 
     listed = walked.repository.snapshots()
-    assert ([one.proven for one in entries(listed)], damaged(listed, ())) == ([False], [])
+    assert ([one.proven for one in entries(listed)], find_damaged_backups(listed, ())) == ([False], [])
     with pytest.raises(InvalidInput, match="no proven backup"):
         walked.restore()
     with pytest.raises(Refused, match="is unproven"):
@@ -125,12 +129,12 @@ def test_only_files_that_were_deleted_meanwhile_are_no_reason_against_a_snapshot
         message = {"message": f"open {item}: no such file or directory"}
         return json.dumps({"message_type": "error", "error": message, "item": item})
 
-    assert unread(error("/d/session"), ["/d"]) == []
-    assert unread(error("/d"), ["/d"]) == ["open /d: no such file or directory"]
-    assert unread(f"/e does not exist, skipping\n{error('/d/x')}", ["/d", "/e"]) == [
+    assert incomplete_reasons(error("/d/session"), ["/d"]) == []
+    assert incomplete_reasons(error("/d"), ["/d"]) == ["open /d: no such file or directory"]
+    assert incomplete_reasons(f"/e does not exist, skipping\n{error('/d/x')}", ["/d", "/e"]) == [
         "/e does not exist, skipping"
     ]
-    assert unread("Warning: something new", ["/d"]) == ["Warning: something new"]
+    assert incomplete_reasons("Warning: something new", ["/d"]) == ["Warning: something new"]
 
 
 def test_a_run_that_dies_before_its_manifest_leaves_an_unproven_snapshot(walked: Any, site: Path) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Container, InvalidInput
-from hasteward.domain.container import LABEL_PREFIX
-from hasteward_standalone.facts import choice
+from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.facts.containers import login_of, use_of
 from hasteward_standalone.resources import DbType
 
@@ -58,7 +58,7 @@ def test_a_wrong_label_is_refused(labels: dict[str, str], text: str) -> None:
 @pytest.mark.parametrize("option", ["db_host", "secret_name"])
 def test_a_host_or_password_of_another_cluster_never_reaches_a_container(option: str) -> None:
     with pytest.raises(InvalidInput, match="--container-login excludes"):
-        choice({"db_type": "postgres", "container_login": True, option: "other"})
+        parse_settings({"db_type": "postgres", "container_login": True, option: "other"})
 
 
 BITNAMI = {"BITNAMI_APP_NAME": "any"}

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward_standalone.facts import choice
+from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.plan import Wanted, replaced
+from hasteward_standalone.plan import FileSelection, swap_scope
 
 PATHS = ["a.log", "cache", "cache/x", "app/cache/y", "app/b.log", "app/deep/c.log", "srv", "[x]", "x"]
 
@@ -47,13 +47,13 @@ def test_a_pattern_matches_within_the_directory(pattern: str, matches: list[str]
 )
 def test_bad_input_is_named(options: dict[str, object], message: str) -> None:
     with pytest.raises(InvalidInput, match=message):
-        choice({"db_type": "files", "path": ("/srv/site",), **options})
+        parse_settings({"db_type": "files", "path": ("/srv/site",), **options})
 
 
 def moved(live: str, saved: str, *, include: str = "", exclude: str = "") -> list[str] | None:
-    wanted = Wanted(Patterns.of(include.split(), "/d"), Patterns.of(exclude.split(), "/d"), ["db"])
+    wanted = FileSelection(Patterns.of(include.split(), "/d"), Patterns.of(exclude.split(), "/d"), ["db"])
     listings = ({one.rstrip("/"): one.endswith("/") for one in each.split()} for each in (live, saved))
-    scope = replaced(wanted, *listings, parts=[""], left=[])
+    scope = swap_scope(wanted, *listings, parts=[""], left=[])
     return scope and list(scope.paths)
 
 

@@ -8,15 +8,15 @@ import pytest
 
 from hasteward import Refused, Restores
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.facts.traces import Folder, Traces
-from hasteward_standalone.plan import Scope, Wanted, selected, with_sidecar_names
-from hasteward_standalone.plan.undo import interrupted, last_of, put_back
+from hasteward_standalone.facts.traces import RestoreFolder, Traces
+from hasteward_standalone.plan import FileSelection, SwapScope, entries_to_restore, with_sidecar_names
+from hasteward_standalone.plan.undo import interrupted_restore, last_common_restore, undo_scope
 
-FIRST, SECOND = (Folder(f".hasteward-old-2026010{day}T000000Z", f"r{day}") for day in (1, 2))
+FIRST, SECOND = (RestoreFolder(f".hasteward-old-2026010{day}T000000Z", f"r{day}") for day in (1, 2))
 UNDO = replace(SECOND, undoes="r1")
 
 
-def after(*runs: Folder) -> Traces:
+def after(*runs: RestoreFolder) -> Traces:
     """A directory that has recorded these runs, and has kept what they replaced."""
     record = Restores()
     for one in runs:
@@ -39,12 +39,12 @@ def after(*runs: Folder) -> Traces:
 def test_a_run_that_stopped_within_or_between_directories_is_the_one_to_undo(
     directories: list[Traces], run: str
 ) -> None:
-    assert interrupted(directories) == run
+    assert interrupted_restore(directories) == run
 
 
 def test_the_record_tells_the_last_restore_and_without_one_the_time() -> None:
-    assert last_of({"/a": after(SECOND), "/b": after(SECOND, FIRST)}) == "r1"
-    assert last_of({"/a": Traces(kept=(SECOND,)), "/b": Traces(kept=(FIRST,))}) == "r2"
+    assert last_common_restore({"/a": after(SECOND), "/b": after(SECOND, FIRST)}) == "r1"
+    assert last_common_restore({"/a": Traces(kept=(SECOND,)), "/b": Traces(kept=(FIRST,))}) == "r2"
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_an_undo_that_would_reach_only_some_directories_must_be_named(
     other: Traces, code: str, why: str
 ) -> None:
     with pytest.raises(Refused, match=why) as refusal:
-        last_of({"/a": after(FIRST), "/b": other})
+        last_common_restore({"/a": after(FIRST), "/b": other})
 
     assert refusal.value.code == code
 
@@ -66,39 +66,41 @@ def test_an_undo_that_would_reach_only_some_directories_must_be_named(
 def test_an_undo_goes_around_what_must_stay_and_enters_nothing_that_was_not_restored() -> None:
     live = {"app": True, "app/new": False, "app/mount": True, "other": True, "other/file": False}
 
-    scope = put_back(Scope(("app",)), live, {"app": True, "app/old": False}, ["app/mount", "other/mount"])
+    scope = undo_scope(
+        SwapScope(("app",)), live, {"app": True, "app/old": False}, ["app/mount", "other/mount"]
+    )
 
-    assert scope == Scope(("app/new", "app/old"), ("app",))
+    assert scope == SwapScope(("app/new", "app/old"), ("app",))
 
 
 def test_an_undo_takes_away_new_files_but_no_excluded_database_or_its_log() -> None:
     live = dict.fromkeys(("new", "cache.db", "cache.db-wal"), False)
 
-    assert put_back(Scope(("old",), ("",), ("*.db",)), live, {}, []).paths == ("new", "old")
+    assert undo_scope(SwapScope(("old",), ("",), ("*.db",)), live, {}, []).paths == ("new", "old")
 
 
 def test_a_selected_database_brings_its_log_and_another_file_nothing() -> None:
-    wanted = Wanted(Patterns(("a/db", "a/note")), Patterns(("*-wal",)), databases=["a/db"])
+    wanted = FileSelection(Patterns(("a/db", "a/note")), Patterns(("*-wal",)), databases=["a/db"])
     saved = {"a": True} | dict.fromkeys(("a/db", "a/db-wal", "a/note", "a/note-shm", "a/lone-wal"), False)
 
     assert [*filter(wanted.extracted.matches, saved)] == ["a/db", "a/db-wal", "a/note", "a/note-shm"]
     assert with_sidecar_names(saved) == ["a/db", "a/note"]
-    assert [*selected(wanted, saved)] == ["a", "a/db", "a/db-wal", "a/note"]
+    assert [*entries_to_restore(wanted, saved)] == ["a", "a/db", "a/db-wal", "a/note"]
 
 
 def test_a_volume_inside_a_directory_is_swapped_by_itself() -> None:
-    scope, parts = Scope(("file", "volume/file"), complete=("volume",)), ("", "volume")
+    scope, parts = SwapScope(("file", "volume/file"), complete=("volume",)), ("", "volume")
 
     outer, inner = (scope.within(part, parts) for part in parts)
 
-    assert outer == Scope(("file",), (), Patterns.exactly(["volume"]).relative)
-    assert inner == Scope(("file",), ("",), (), "volume")
+    assert outer == SwapScope(("file",), (), Patterns.exactly(["volume"]).relative)
+    assert inner == SwapScope(("file",), ("",), (), "volume")
     assert (outer.partial, inner.partial) == (True, False)
 
 
 def test_without_kept_files_only_a_restore_that_is_undone_leaves_nothing_to_undo() -> None:
     discarded = replace(after(FIRST), kept=())
 
-    assert last_of({"/a": discarded, "/b": replace(after(FIRST, UNDO), kept=(UNDO,))}) == ""
+    assert last_common_restore({"/a": discarded, "/b": replace(after(FIRST, UNDO), kept=(UNDO,))}) == ""
     with pytest.raises(Refused, match="run r1 cannot be undone"):
-        last_of({"/a": discarded})
+        last_common_restore({"/a": discarded})

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
-from hasteward_standalone.collect.traces import read_traces
-from hasteward_standalone.restore.files_swap import recover
+from hasteward_standalone.collect.files.traces import read_traces
+from hasteward_standalone.restore.files.swap import recover
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import killed_at, with_tool

@@ -15,8 +15,8 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.streams.proof import Algorithm
-from hasteward_standalone.collect.mounts import find_parts
-from hasteward_standalone.collect.tar import Tar, check_readable
+from hasteward_standalone.collect.files.mounts import find_parts
+from hasteward_standalone.collect.files.tar import Tar, check_readable
 
 from tests.engines.standalone.support import standalone_kit
 

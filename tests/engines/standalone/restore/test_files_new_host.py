@@ -12,14 +12,14 @@ from pathlib import Path
 import pytest
 
 from hasteward import InvalidInput, Refused
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward_standalone.collect import fstab
-from hasteward_standalone.collect.listing import local_files
-from hasteward_standalone.collect.new_host import is_system_directory
-from hasteward_standalone.collect.outline import Outline
-from hasteward_standalone.collect.owners import ChangedOwner, changed_owners, named
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward_standalone.collect.files import fstab
+from hasteward_standalone.collect.files.listing import local_files
+from hasteward_standalone.collect.files.new_host import is_system_directory
+from hasteward_standalone.collect.files.outline import Outline
+from hasteward_standalone.collect.files.owners import ChangedOwner, changed_owners, owner_ids_by_name
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.restore.ownership import Ownership
+from hasteward_standalone.restore.files.ownership import Ownership
 
 from tests.engines.standalone.support.standalone_kit import CLUSTER, Steward, engine, of_directory
 
@@ -81,7 +81,7 @@ def test_the_backup_of_a_default_page_is_not_taken_silently(page: Path, tmp_path
 
 
 def test_only_owners_whose_number_means_somebody_else_are_named() -> None:
-    assert named({(0, 3_999_999)}) == {"user": {"root": 0}, "group": {}}
+    assert owner_ids_by_name({(0, 3_999_999)}) == {"user": {"root": 0}, "group": {}}
     changed = changed_owners({"user": {"root": 0}, "group": {"shop": 0}})
     assert list(Ownership(changed).notes(["/srv"], were_empty=True)) == [
         (

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import Refused, RunFailed
-from hasteward.domain.kept import Unwanted
-from hasteward.pipelines import kept
+from hasteward.domain.restore.kept_data import Unwanted
+from hasteward.pipelines.discard import run as kept
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 from real_restic import *  # noqa: F403  fixtures
 
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.export import export
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.export.run import export
 
 from tests.engines.standalone.support import standalone_kit
 

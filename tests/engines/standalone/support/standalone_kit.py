@@ -19,18 +19,18 @@ from local_servers import of_users
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.domain.gaps import BackupGap
-from hasteward.domain.kept import Unwanted
 from hasteward.domain.option import Value
-from hasteward.domain.selection import Selection
-from hasteward.domain.share import ServerShare
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.kept import DiscardResult, discard_unused, list_kept
+from hasteward.domain.restore.kept_data import Unwanted
+from hasteward.domain.restore.server_share import ServerShare
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
+from hasteward.pipelines.discard.run import DiscardResult, discard_unused, list_kept
 from hasteward.pipelines.repair.rollback import UndoResult
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
-from hasteward.pipelines.undo import undo
-from hasteward.pipelines.verdict import VerifyResult
-from hasteward.pipelines.verify import VerifyParameters, verify
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.undo.run import undo
+from hasteward.pipelines.verify.run import VerifyParameters, verify
+from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.drill import DrillOptions

@@ -9,7 +9,7 @@ import pytest
 
 from hasteward import Absent, Authority, Health, Known, Remediation
 from hasteward_vault.analyse import Question, Quorum, Uncertainty, analyse
-from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, RaftLog, Watched
+from hasteward_vault.evidence import AutopilotPeer, Evidence, MemberEvidence, Peer, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 
@@ -17,9 +17,11 @@ LED, UNLED = (peer(0, leader=True), peer(1), peer(2)), (peer(0), peer(1), peer(2
 LEADER = claimant(0, *LED)
 
 
-def heard(name: str, **facts: Any) -> tuple[Watched]:
+def heard(name: str, **facts: Any) -> tuple[AutopilotPeer]:
     return (
-        replace(Watched(name, healthy=True, alive=True, contact=30, term=3, index=50, version="2"), **facts),
+        replace(
+            AutopilotPeer(name, healthy=True, alive=True, contact=30, term=3, index=50, version="2"), **facts
+        ),
     )
 
 
@@ -53,7 +55,7 @@ def test_the_leader_is_the_one_that_a_majority_of_the_voters_follows() -> None:
     ],
 )
 def test_autopilot_vouches_for_a_voter_unless_we_know_better(
-    second: MemberEvidence, watched: tuple[Watched, ...], follows: bool
+    second: MemberEvidence, watched: tuple[AutopilotPeer, ...], follows: bool
 ) -> None:
     assert analyse(seen(claimant(0, *LED, watched=watched), second)).leader == ("bao-0" if follows else "")
 

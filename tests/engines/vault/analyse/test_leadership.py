@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Forbidden
-from hasteward_vault.analyse.verdict import Quorum, is_peer, lacks_token, leads
+from hasteward_vault.analyse.leadership import Quorum, is_peer, lacks_token, leads
 
 from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Absent, Known
+from hasteward_vault.analyse.leadership import Question, Uncertainty
 from hasteward_vault.analyse.survival import Survival, survival
-from hasteward_vault.analyse.verdict import Question, Uncertainty
 from hasteward_vault.evidence import MemberEvidence, Peer, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, member, peer, pod, seen, server

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hasteward_vault.evidence import Peer, RaftLog
-from hasteward_vault.facts.bolt import BLOCK, BoltError, Bucket, head, root
+from hasteward_vault.facts.bolt import BLOCK, BoltError, Bucket, newest_meta_page, root
 from hasteward_vault.facts.raftfiles import parse_log
 
 from tests.engines.vault.support.vault_files import bolt, entry, log, store
@@ -60,8 +60,8 @@ def test_the_newer_meta_page_counts_and_a_torn_one_does_not() -> None:
     torn = bytearray(whole)
     torn[40] ^= 1
 
-    assert head(whole).write == 8
-    assert head(bytes(torn)).write == 7
+    assert newest_meta_page(whole).write == 8
+    assert newest_meta_page(bytes(torn)).write == 7
 
 
 @pytest.mark.parametrize(

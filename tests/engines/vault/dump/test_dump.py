@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, Unproven
-from hasteward.domain.snapshot import SnapshotType, entries
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotType, entries
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository
 

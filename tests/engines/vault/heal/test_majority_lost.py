@@ -12,9 +12,9 @@ import sweeps
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.pipelines.catalog import find
-from hasteward.pipelines.dump_choice import choose, wanted_snapshot
 from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.snapshots.catalog import find_snapshot
+from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PERSISTENT_VOLUME_CLAIMS, PODS
 from hasteward.testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin
@@ -154,11 +154,11 @@ def test_what_was_captured_can_be_exported_and_a_restore_of_it_says_how() -> Non
     layout = ENGINE.info.capture
     assert layout is not None
 
-    found = find(store, "latest", wanted_snapshot(layout, CLUSTER, 0))
+    found = find_snapshot(store, "latest", dump_filter(layout, CLUSTER, 0))
 
     assert store.files[found.snapshot.id][:17] == b"vault.db of bao-0"
     with pytest.raises(InvalidInput, match="cannot turn them into a dump") as refused:
-        choose(ENGINE, store, found.snapshot.id, ENGINE.layout({}), cluster=CLUSTER, instance=0)
+        choose_dump(ENGINE, store, found.snapshot.id, ENGINE.layout({}), cluster=CLUSTER, instance=0)
     assert refused.value.hint.endswith("--raw -o raft-data.tar")
 
 

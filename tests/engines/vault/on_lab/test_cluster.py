@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.domain.check import Verdict
+from hasteward.domain.check import CheckStatus
 from hasteward.domain.errors import Refused, RunFailed
-from hasteward.domain.kept import Unwanted
 from hasteward.domain.report import Authority, Health, TriageReport
-from hasteward.pipelines.kept import discard
+from hasteward.domain.restore.kept_data import Unwanted
+from hasteward.pipelines.discard.run import discard
 from hasteward.testing import load_engine
 from hasteward.testing.repository import FakeRepository
 from hasteward_lab import rights
@@ -78,7 +78,7 @@ def test_doctor_says_what_the_token_is_enough_for(key: str, words: str, bao: Bao
 
     found = {one.id: one for one in plugin.checks(context, CLUSTER)}
 
-    assert {one.verdict for one in found.values()} == {Verdict.OK}, found
+    assert {one.verdict for one in found.values()} == {CheckStatus.OK}, found
     assert words in found["token"].what
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from hasteward import Refused, RunFailed
-from hasteward.pipelines.backup import BackupOptions, backup
+from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.testing.reporter import RecordingReporter
 from hasteward.testing.repository import FakeRepository
 from hasteward_vault.facts.lifetime import NEW_TOKEN

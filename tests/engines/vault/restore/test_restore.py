@@ -9,8 +9,8 @@ import pytest
 from hasteward.domain.errors import HastewardError, Refused, RunFailed, Unproven
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions, Run
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository

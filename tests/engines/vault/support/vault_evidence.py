@@ -6,7 +6,16 @@ from dataclasses import replace
 from typing import Any
 
 from hasteward import Absent, Known, Unread
-from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, PodFacts, Raft, SetFacts, Status, Watched
+from hasteward_vault.evidence import (
+    AutopilotPeer,
+    Evidence,
+    MemberEvidence,
+    Peer,
+    PodFacts,
+    Raft,
+    SetFacts,
+    Status,
+)
 
 FAILED = Unread("timed out")
 
@@ -47,7 +56,7 @@ def server(number: int, **facts: Any) -> MemberEvidence:
     return member(number, status=Known(replace(status, **facts), "status"))
 
 
-def claimant(number: int, *peers: Peer, watched: tuple[Watched, ...] = ()) -> MemberEvidence:
+def claimant(number: int, *peers: Peer, watched: tuple[AutopilotPeer, ...] = ()) -> MemberEvidence:
     """A server that claims to lead, with its configuration."""
     raft = Raft(peers, Known(watched, "autopilot"), FAILED)
     return replace(server(number, active=True), raft=Known(raft, "configuration"))

@@ -11,10 +11,10 @@ from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import TriageReport
-from hasteward.domain.snapshot import SnapshotType
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
-from hasteward.domain.prefix import command_line
+from hasteward.domain.hosts.prefix import command_line
 
 __all__ = ["child_environment", "command_line"]
 

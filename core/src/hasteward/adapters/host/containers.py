@@ -7,9 +7,9 @@ import os
 import re
 from typing import Any
 
-from hasteward.domain.container import Container
 from hasteward.domain.errors import DependencyError, HastewardError
-from hasteward.domain.prefix import host_name
+from hasteward.domain.hosts.container import Container
+from hasteward.domain.hosts.prefix import host_name
 from hasteward.ports.host import Host, HostRef
 from hasteward.ports.kubernetes import Channel, Output
 

@@ -12,8 +12,8 @@ from pathlib import Path
 from hasteward.adapters.files import try_lock
 from hasteward.adapters.host.command_line import child_environment, command_line
 from hasteward.adapters.host.stream import ProcessStream
-from hasteward.domain.command_secrets import masked_text
 from hasteward.domain.errors import DependencyError, Refused
+from hasteward.domain.hosts.command_secrets import masked_text
 from hasteward.ports.host import HostRef
 
 

@@ -19,7 +19,7 @@ from hasteward.adapters.kubernetes.identity import (
     file_or_data,
     impersonation,
 )
-from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, broken
+from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error
 from hasteward.domain.errors import InvalidInput
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -53,7 +53,7 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
             raise InvalidInput(f"kubeconfig {kubeconfig} does not exist", code="kubeconfig.missing")
         merged = files.read([kubeconfig])
         if not merged.contexts and not merged.current:
-            raise broken(kubeconfig, "it is empty")
+            raise kubeconfig_error(kubeconfig, "it is empty")
         return _from_files(merged, str(kubeconfig), context)
     paths = os.environ.get("KUBECONFIG") or files.DEFAULT
     existing_files = files.files(paths)
@@ -108,13 +108,13 @@ def _from_service_account() -> ClientAccess:
     )
 
 
-def _from_files(merged: files.Merged, paths: str, context: str | None) -> ClientAccess:
+def _from_files(merged: files.MergedKubeconfig, paths: str, context: str | None) -> ClientAccess:
     """Configure the client from a kubeconfig context (None: the current one). `paths` is for messages."""
-    chosen = files.chosen(merged, paths, context)
+    chosen = files.select_context(merged, paths, context)
     cluster = _referenced_entry(merged.clusters, chosen, "cluster")
     user = _referenced_entry(merged.users, chosen, "user")
     if cluster is None:
-        raise broken(paths, f"{chosen} names no cluster")
+        raise kubeconfig_error(paths, f"{chosen} names no cluster")
     configuration = _empty_configuration()
     authority = file_or_data(cluster, "certificate-authority")
     configuration.verify_ssl = not cluster.flag("insecure-skip-tls-verify")
@@ -140,7 +140,7 @@ def _referenced_entry(
     if not name:
         return None
     if name not in known:
-        raise broken(context.file, f"{context} names {kind} {name}, which is not there")
+        raise kubeconfig_error(context.file, f"{context} names {kind} {name}, which is not there")
     return known[name]
 
 
@@ -148,7 +148,7 @@ def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
     """Return the validated URL of the cluster's API server. `secure` selects the scheme if it has none."""
     server = cluster.text("server").strip().rstrip("/")
     if not server:
-        raise broken(paths, f"{cluster} names no server")
+        raise kubeconfig_error(paths, f"{cluster} names no server")
     if "://" not in server:
         server = f"{'https' if secure else 'http'}://{server}"
     try:
@@ -157,7 +157,7 @@ def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
     except ValueError:
         valid = False
     if not valid:
-        raise broken(cluster.file, f"the server of {cluster} is no address")
+        raise kubeconfig_error(cluster.file, f"the server of {cluster} is no address")
     return server
 
 

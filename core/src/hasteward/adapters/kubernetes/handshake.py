@@ -12,12 +12,12 @@ from collections.abc import Sequence
 from typing import Any
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
-from hasteward.adapters.kubernetes.answers import (
+from hasteward.adapters.kubernetes.api_errors import (
     TRIES_OF_THROTTLED,
     ApiRequest,
-    put_off,
-    refusal,
+    response_error,
     status_of,
+    throttle_delay,
     unreachable,
 )
 from hasteward.adapters.kubernetes.tls import TlsContext, TlsSocket, client_context
@@ -162,8 +162,8 @@ def _upgrade_error(request: ApiRequest, error: Any) -> HastewardError:
         return _old_server_error(
             "it refused the upgrade; so does OpenShift 4.18 to 4.21, though its Kubernetes is newer"
         )
-    failure = refusal(request, error.status_code, error.resp_body)
-    if pause := put_off(error.status_code, headers.get("retry-after")):
+    failure = response_error(request, error.status_code, error.resp_body)
+    if pause := throttle_delay(error.status_code, headers.get("retry-after")):
         raise _Throttled(pause, failure)
     if error.status_code == _BAD_REQUEST:
         message = str(status_of(error.resp_body).get("message") or failure.message)

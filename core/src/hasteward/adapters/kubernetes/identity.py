@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from hasteward.adapters.kubernetes.answers import clip
-from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, broken
+from hasteward.adapters.kubernetes.api_errors import clip
+from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error
 from hasteward.adapters.memory import memory_file
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 
@@ -38,14 +38,16 @@ def file_or_data(entry: KubeconfigEntry, key: str) -> str | None:
         try:
             return memory_file(base64.b64decode("".join(encoded.split()), validate=True))
         except (binascii.Error, ValueError):
-            raise broken(entry.file, f"{key}-data of {entry} is not base64") from None
+            raise kubeconfig_error(entry.file, f"{key}-data of {entry} is not base64") from None
     path = entry.path(key)
     if path is None:
         return None
     try:
         path.open("rb").close()
     except OSError as error:
-        raise broken(entry.file, f"{key} of {entry}, {path}, cannot be read: {error.strerror}") from error
+        raise kubeconfig_error(
+            entry.file, f"{key} of {entry}, {path}, cannot be read: {error.strerror}"
+        ) from error
     return str(path)
 
 
@@ -183,7 +185,7 @@ def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
     extra = user.body.get("as-user-extra") or {}
     if not name:
         if uid or groups or extra:
-            raise broken(user.file, f"{user} has as-uid, as-groups or as-user-extra, but no 'as'")
+            raise kubeconfig_error(user.file, f"{user} has as-uid, as-groups or as-user-extra, but no 'as'")
         return
     yield "Impersonate-User", name
     if uid:
@@ -220,9 +222,9 @@ def _from_auth_provider(user: KubeconfigEntry) -> Authorization:
     except HastewardError:
         raise
     except Exception as error:  # noqa: BLE001 - the library lets all kinds of errors through
-        raise broken(user.file, f"the auth-provider of {user} failed: {clip(str(error))}") from None
+        raise kubeconfig_error(user.file, f"the auth-provider of {user} failed: {clip(str(error))}") from None
     if not value:
-        raise broken(user.file, f"the auth-provider of {user} gave no token; log in again")
+        raise kubeconfig_error(user.file, f"the auth-provider of {user} gave no token; log in again")
     return lambda: str(scratch.get_api_key_with_prefix("BearerToken") or "")
 
 

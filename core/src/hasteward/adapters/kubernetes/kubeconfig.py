@@ -36,7 +36,7 @@ class KubeconfigEntry:
         """
         value = self.body.get(key)
         if isinstance(value, dict | list):
-            raise broken(self.file, f"{key} of {self} is no text")
+            raise kubeconfig_error(self.file, f"{key} of {self} is no text")
         return "" if value is None else str(value)
 
     def flag(self, key: str) -> bool:
@@ -55,7 +55,7 @@ class KubeconfigEntry:
 
 
 @dataclass(slots=True)
-class Merged:
+class MergedKubeconfig:
     """The merged files. The first entry with a name counts, and the first current context."""
 
     current: str = ""
@@ -77,11 +77,11 @@ def is_configured() -> bool:
     return os.path.lexists(os.path.expanduser(DEFAULT))  # noqa: PTH111 (may have no home)
 
 
-def read(paths: Iterable[Path]) -> Merged:
+def read(paths: Iterable[Path]) -> MergedKubeconfig:
     """Read and merge the files. Raises InvalidInput, without quoting their content."""
-    merged = Merged()
+    merged = MergedKubeconfig()
     for file in paths:
-        content = parsed(file, text_of(file))
+        content = parse_kubeconfig(file, text_of(file))
         merged.current = merged.current or str(content.get("current-context") or "")
         for kind, entries in (
             ("context", merged.contexts),
@@ -93,7 +93,7 @@ def read(paths: Iterable[Path]) -> Merged:
     return merged
 
 
-def chosen(merged: Merged, paths: str, context: str | None) -> KubeconfigEntry:
+def select_context(merged: MergedKubeconfig, paths: str, context: str | None) -> KubeconfigEntry:
     """Return the named context, or by default the current context. Raise InvalidInput if it is missing."""
     known = f"there are: {', '.join(sorted(merged.contexts)) or 'none'}"
     name = context or merged.current
@@ -108,7 +108,7 @@ def chosen(merged: Merged, paths: str, context: str | None) -> KubeconfigEntry:
     return merged.contexts[name]
 
 
-def broken(where: object, why: str) -> InvalidInput:
+def kubeconfig_error(where: object, why: str) -> InvalidInput:
     """Return the error for a kubeconfig that cannot be used."""
     return InvalidInput(f"kubeconfig {where} cannot be used: {why}", code="kubeconfig.broken")
 
@@ -117,21 +117,21 @@ def _entries(file: Path, content: dict[str, Any], kind: str) -> Iterable[tuple[s
     """Yield the name and body of each context, cluster or user. Refuse malformed and duplicate entries."""
     rows = content.get(f"{kind}s") or []
     if not isinstance(rows, list):
-        raise broken(file, f"{kind}s is no list")
+        raise kubeconfig_error(file, f"{kind}s is no list")
     seen = set()
     for row in rows:
         if not isinstance(row, dict) or "name" not in row:
-            raise broken(file, f"it has a {kind} without 'name'")
+            raise kubeconfig_error(file, f"it has a {kind} without 'name'")
         name, body = str(row["name"]), row.get(kind) or {}
         if not isinstance(body, dict):
-            raise broken(file, f"{kind} {name} is not a mapping")
+            raise kubeconfig_error(file, f"{kind} {name} is not a mapping")
         if name in seen:
-            raise broken(file, f"it has two {kind}s called {name}")
+            raise kubeconfig_error(file, f"it has two {kind}s called {name}")
         seen.add(name)
         yield name, body
 
 
-def parsed(file: Path, text: str) -> dict[str, Any]:
+def parse_kubeconfig(file: Path, text: str) -> dict[str, Any]:
     """Parse a kubeconfig in JSON or YAML. Raises InvalidInput, without quoting the text, which has
     secrets.
     """
@@ -157,7 +157,7 @@ def parsed(file: Path, text: str) -> dict[str, Any]:
         _require_shallow(file, yaml.parse(text, Loader=Loader))
         return _require_mapping(file, yaml.load(text, Loader=Loader))  # noqa: S506 - a safe one
     except yaml.YAMLError as error:
-        raise broken(file, _describe_yaml_error(text, error)) from None
+        raise kubeconfig_error(file, _describe_yaml_error(text, error)) from None
 
 
 def _require_shallow(file: Path, events: Iterable[object]) -> None:
@@ -174,14 +174,14 @@ def _require_shallow(file: Path, events: Iterable[object]) -> None:
         elif isinstance(event, yaml.CollectionEndEvent):
             depth -= 1
         if depth > _MAX_DEPTH:
-            raise broken(file, "it is nested too deeply")
+            raise kubeconfig_error(file, "it is nested too deeply")
 
 
 def _require_mapping(file: Path, value: object) -> dict[str, Any]:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        raise broken(file, "it is not a mapping")
+        raise kubeconfig_error(file, "it is not a mapping")
     return value
 
 
@@ -206,13 +206,15 @@ def text_of(file: Path) -> str:
     try:
         data = file.read_bytes()
     except OSError as error:
-        raise broken(file, str(error.strerror)) from error
+        raise kubeconfig_error(file, str(error.strerror)) from error
     encoding = _detect_encoding(data)
     try:
         return data.decode(encoding)
     except UnicodeDecodeError as error:
         line = data[: error.start].count(b"\n") + 1
-        raise broken(file, f"line {line} is not text in {encoding.removesuffix('-sig').upper()}") from None
+        raise kubeconfig_error(
+            file, f"line {line} is not text in {encoding.removesuffix('-sig').upper()}"
+        ) from None
 
 
 def _detect_encoding(data: bytes) -> str:
@@ -230,6 +232,6 @@ def default_namespace(kubeconfig: Path | None, context: str | None) -> str:
     paths = str(kubeconfig) if kubeconfig else os.environ.get("KUBECONFIG") or DEFAULT
     try:
         merged = read(files(paths))
-        return chosen(merged, paths, context).text("namespace")
+        return select_context(merged, paths, context).text("namespace")
     except InvalidInput:
         return ""

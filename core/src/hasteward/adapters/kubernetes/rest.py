@@ -15,14 +15,14 @@ from contextlib import AbstractContextManager
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from hasteward.adapters.kubernetes.answers import (
+from hasteward.adapters.kubernetes.api_errors import (
     RETRY_AFTER_LIMIT,
     TRIES_OF_THROTTLED,
     ApiRequest,
     clip,
-    put_off,
-    refusal,
+    response_error,
     retry_after,
+    throttle_delay,
     unreachable,
 )
 from hasteward.adapters.kubernetes.tls import client_context
@@ -199,7 +199,7 @@ class KubernetesApi:
         limit = seconds + min(self._read_seconds, _WATCH_GRACE)
         response = self._request(request, "GET", path, read_seconds=limit)
         if response.status not in _OK:
-            raise refusal(request, response.status, self._read_body(request, response))
+            raise response_error(request, response.status, self._read_body(request, response))
         return self._events(request, response)
 
     def _events(self, request: ApiRequest, response: Any) -> Iterator[Json]:
@@ -214,7 +214,7 @@ class KubernetesApi:
                 if event.get("type") == "ERROR":
                     payload = event.get("object")
                     status = payload if isinstance(payload, dict) else {}
-                    raise refusal(request, int(status.get("code") or 500), json.dumps(status).encode())
+                    raise response_error(request, int(status.get("code") or 500), json.dumps(status).encode())
                 yield event
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise unreachable(request, self._host, error) from error
@@ -238,7 +238,7 @@ class KubernetesApi:
             # the container is waiting to start, or has no previous run
             return ""
         if response.status not in _OK:
-            raise refusal(request, response.status, body)
+            raise response_error(request, response.status, body)
         return body.decode("utf-8", "replace")
 
     def may(
@@ -346,7 +346,7 @@ class KubernetesApi:
                 )
             except (urllib3.exceptions.HTTPError, OSError) as error:
                 raise self._connection_error(request, error) from error
-            pause = put_off(response.status, response.headers.get("Retry-After"))
+            pause = throttle_delay(response.status, response.headers.get("Retry-After"))
             if not pause or attempt == TRIES_OF_THROTTLED:
                 return response
             self._read_body(request, response)
@@ -397,7 +397,7 @@ class KubernetesApi:
             try:
                 response = self._request(request, "GET", path)
                 asked_to_wait = retry_after(response.headers.get("Retry-After"))
-                if put_off(response.status, response.headers.get("Retry-After")):
+                if throttle_delay(response.status, response.headers.get("Retry-After")):
                     # `_request` has already retried a throttled request.
                     is_last_try = True
                 return self._parse_response(request, response.status, self._read_body(request, response))
@@ -412,7 +412,7 @@ class KubernetesApi:
     def _parse_response(self, request: ApiRequest, status: int, body: bytes) -> Json:
         """Return the JSON object of a successful response; raise an error for any other response."""
         if status not in _OK:
-            raise refusal(request, status, body)
+            raise response_error(request, status, body)
         try:
             answer = json.loads(body)
         except ValueError:

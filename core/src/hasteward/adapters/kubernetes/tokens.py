@@ -14,7 +14,12 @@ from typing import Any
 import yaml
 
 from hasteward.adapters.files import atomic_file
-from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, broken, parsed, text_of
+from hasteward.adapters.kubernetes.kubeconfig import (
+    KubeconfigEntry,
+    kubeconfig_error,
+    parse_kubeconfig,
+    text_of,
+)
 
 #: tokens that need neither quotes nor escapes
 _PLAIN = re.compile(r"[A-Za-z][\w.~+/=-]*", re.ASCII)
@@ -33,8 +38,8 @@ def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
             text = _with_token(text, user.name, key, token)
     except (yaml.YAMLError, LookupError):
         # the library's message would quote the file
-        raise broken(user.file, f"the refreshed tokens of {user} cannot be saved in it") from None
-    parsed(user.file, text)  # never write what cannot be read
+        raise kubeconfig_error(user.file, f"the refreshed tokens of {user} cannot be saved in it") from None
+    parse_kubeconfig(user.file, text)  # never write what cannot be read
     file = user.file.resolve()
     data = text.encode()
     try:

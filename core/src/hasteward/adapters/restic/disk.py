@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 
 from hasteward.adapters.restic.location import local_path
-from hasteward.domain.space import PACK_BYTES, Space, shortage
+from hasteward.domain.backups.space import PACK_BYTES, Space, shortage
 
 _RESERVE_FILES = 4
 #: a file of the reserve has a multiple of this size

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from hasteward.adapters.restic.disk import space_at
 from hasteward.adapters.stores.variables import ALL_CREDENTIALS, for_backend
+from hasteward.domain.backups.space import PACK_BYTES, shortage
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.space import PACK_BYTES, shortage
 from hasteward.kit.xdg import xdg_path
 
 #: a backend's credentials are passed on even if one of them equals the repository's password
@@ -45,7 +45,7 @@ def cache_usable(environment: Mapping[str, str]) -> bool:
     if cache is None:
         return False
     is_full = _is_disk_full(cache)
-    return can_make(cache) and not is_full
+    return is_writable_or_creatable(cache) and not is_full
 
 
 def _is_disk_full(directory: Path) -> bool:
@@ -56,7 +56,7 @@ def _is_disk_full(directory: Path) -> bool:
     return False
 
 
-def can_make(directory: Path) -> bool:
+def is_writable_or_creatable(directory: Path) -> bool:
     """Return whether the directory is writable, or can be created."""
     for candidate in (directory, *directory.parents):
         if candidate.exists():

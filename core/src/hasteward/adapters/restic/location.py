@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 
 _REMOTE = re.compile(r"(s3|sftp|rest|b2|azure|gs|swift|rclone):")
 _MOUNTS = Path("/proc/self/mountinfo")

@@ -12,7 +12,7 @@ from typing import ClassVar, Literal, TypeVar
 
 from pydantic import AwareDatetime, BaseModel
 
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 
 
 class InitializedMessage(BaseModel):

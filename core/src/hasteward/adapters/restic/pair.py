@@ -36,7 +36,7 @@ _RCLONE_TLS = ("RCLONE_CA_CERT", "RCLONE_CLIENT_CERT", "RCLONE_CLIENT_KEY")
 _URL_LOGIN = re.compile(r"://[^/]*@")
 
 
-def require_apart(first: str, second: str, environment: Mapping[str, str]) -> None:
+def require_separate_credentials(first: str, second: str, environment: Mapping[str, str]) -> None:
     """Refuse two different servers that would both receive the credentials from our `environment`."""
     backend = backend_of(first)
     share_credentials = backend == backend_of(second) and not any(

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from hasteward.adapters.programs import run_program
 from hasteward.domain.errors import InvalidInput, RunFailed
-from hasteward.domain.saved import NotText, text_of
+from hasteward.domain.text import NotText, text_of
 from hasteward.kit.small_file import read_small
 from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Kubernetes
 

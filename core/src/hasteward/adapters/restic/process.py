@@ -22,10 +22,10 @@ from hasteward.adapters.restic.environment import cache_usable, child_environmen
 from hasteward.adapters.restic.failures import REJECTED, Redactor, ResticExit, Retries, failure, stalled
 from hasteward.adapters.restic.password import Password, password_descriptor
 from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.stores.files import launching
+from hasteward.adapters.stores.files import ssh_files_prefix
 from hasteward.adapters.stores.variables import secrets_in
 from hasteward.domain.errors import DependencyError, HastewardError, WrongPassword
-from hasteward.domain.restic import ResticOptions
+from hasteward.domain.restic_options import ResticOptions
 
 PIPE_BYTES = 1024 * 1024
 #: enough for restic's error message and the retries before it
@@ -43,7 +43,7 @@ class ResticStalled(Exception):
     """Restic makes no progress. Callers convert this to a domain error after they have ended restic."""
 
 
-def widen(descriptor: int) -> None:
+def enlarge_pipe(descriptor: int) -> None:
     """Enlarge the buffer of a pipe. Ignored if the user's limit does not allow it."""
     with contextlib.suppress(OSError):
         fcntl.fcntl(descriptor, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
@@ -311,7 +311,7 @@ class Launcher:
                     options.append("--quiet")
             stdout = _memory_file("stdout", stack)
             stderr = _memory_file("stderr", stack)
-            argv = [*_death_signal_prefix(), *launching(self.files), self.program.path]
+            argv = [*_death_signal_prefix(), *ssh_files_prefix(self.files), self.program.path]
             argv += [*options, *self.options.flags, *arguments]
             argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in other_pipes.items()]
             try:

@@ -7,7 +7,7 @@ import select
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 
-from hasteward.adapters.restic.process import Launcher, ResticProcess, widen
+from hasteward.adapters.restic.process import Launcher, ResticProcess, enlarge_pipe
 from hasteward.domain.errors import HastewardError, RunFailed
 
 CHUNK_BYTES = 256 * 1024
@@ -77,7 +77,7 @@ def output_of(
     """Read what restic prints. If the context ends early, restic is ended."""
     process = launcher.start(arguments, stream_stdout=True)
     try:
-        widen(process.stdout)
+        enlarge_pipe(process.stdout)
         yield DumpedFile(process, doing=doing, location=launcher.location, stall_seconds=stall_seconds)
     finally:
         process.kill()

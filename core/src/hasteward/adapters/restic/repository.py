@@ -15,7 +15,7 @@ from datetime import datetime
 from typing import Literal, Protocol, cast
 
 from hasteward.adapters.restic.disk import disk_of
-from hasteward.adapters.restic.known import Witness
+from hasteward.adapters.restic.known_repositories import Witness
 from hasteward.adapters.restic.location import backend_of, redact_location
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
@@ -25,8 +25,8 @@ from hasteward.adapters.restic.save import saving
 from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
-from hasteward.domain.restic import ResticOptions
-from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotTags
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotTags
 from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.ports.tree import TreeNode, Walk
 
@@ -35,7 +35,7 @@ _OBJECT_STORES = frozenset({"s3", "gs", "azure", "b2", "swift"})
 _CONNECTIONS = 64
 
 
-class Pending(Protocol):
+class PendingQuery(Protocol):
     """A restic command that runs in the background."""
 
     def answer(self) -> bytes:
@@ -47,7 +47,7 @@ class Pending(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _FinishedQuery:
-    """A `Pending` whose output has been read."""
+    """A `PendingQuery` whose output has been read."""
 
     output: bytes
 
@@ -106,7 +106,7 @@ class ResticRepository:
         )
         self.disk = disk_of(location)
         self._where = redact_location(location)
-        self._pending: dict[tuple[str, ...], Pending] = {}
+        self._pending: dict[tuple[str, ...], PendingQuery] = {}
         self._witness = None if needed else witness
         self._needed = needed
         self._id = ""
@@ -148,7 +148,7 @@ class ResticRepository:
             _, query = self._pending.popitem()
             query.close()
 
-    def _start_query(self, question: str, *arguments: str) -> Pending:
+    def _start_query(self, question: str, *arguments: str) -> PendingQuery:
         """Start the restic command for "read_small", "snapshots" or "open" in the background."""
         if question == "read_small":
             return SmallFile(self._for_small_files, *arguments)
@@ -258,7 +258,7 @@ class ResticRepository:
 
         Call it from the thread that continues until the end of the save.
         """
-        launcher = self._for_small_files if tags.type in BESIDE else self.launcher
+        launcher = self._for_small_files if tags.type in METADATA_TYPES else self.launcher
         return saving(launcher, path, tags, time, stall_seconds=stall_seconds)
 
     def save_tree(
@@ -308,7 +308,7 @@ class ResticRepository:
 
     def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
         """Keep prunes away with a shared lock, if one can be stored; see the port."""
-        from hasteward.adapters.restic.hold import holding
+        from hasteward.adapters.restic.read_lock import holding
 
         return holding(self._for_small_files, snapshot_id)
 

@@ -24,9 +24,9 @@ from functools import partial
 
 from hasteward.adapters.restic import locks
 from hasteward.adapters.restic.failures import ResticExit
-from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, widen
+from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, enlarge_pipe
 from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, Unproven
-from hasteward.domain.snapshot import HOST, SnapshotTags
+from hasteward.domain.snapshots.listing import HOST, SnapshotTags
 from hasteward.ports.repository import Saved
 
 # /dev/fd/N and not <&N, because dash refuses descriptors above 9. echo runs in a subshell, so that the
@@ -267,7 +267,7 @@ class _Pipes:
         else:
             os.close(self.data)
             self.data = restic_input
-        widen(self.data)
+        enlarge_pipe(self.data)
         return True
 
     def close(self) -> None:

@@ -19,7 +19,7 @@ from hasteward.adapters.restic.messages import (
 from hasteward.adapters.restic.process import Launcher, ResticStalled
 from hasteward.adapters.restic.save import snapshot_flags
 from hasteward.domain.errors import RepositoryLocked, RunFailed, Unproven
-from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Saved
 from hasteward.ports.tree import DAMAGED_PARENT, Walk
@@ -85,7 +85,7 @@ def _save(
         raise process.stall_error(doing, stall_seconds) from None
     finally:
         process.end(0)
-    reasons = unread(stderr, walk.paths) if status == _INCOMPLETE else []
+    reasons = incomplete_reasons(stderr, walk.paths) if status == _INCOMPLETE else []
     if reasons:
         if any(map(_PARENT_DAMAGE.search, reasons)):
             raise RunFailed(f"snapshot {walk.parent[:8]} is damaged", code=DAMAGED_PARENT)
@@ -98,7 +98,7 @@ def _save(
     return Saved(summary.snapshot_id, summary.total_bytes_processed, summary.data_added)
 
 
-def unread(stderr: str, paths: Sequence[str]) -> list[str]:
+def incomplete_reasons(stderr: str, paths: Sequence[str]) -> list[str]:
     """Return restic's reasons why a snapshot of `paths` is incomplete.
 
     Files below `paths` that were deleted during the backup do not count, so the list may be empty.

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote, urlsplit
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 
 _SCHEME = "s3:"
 #: the public hosts of AWS; those for FIPS, acceleration and private links do not match

@@ -30,7 +30,7 @@ class Keys:
 
 
 @dataclass(frozen=True, slots=True)
-class Process:
+class CredentialProcess:
     """The `credential_process` of a profile."""
 
     command: str = field(repr=False)
@@ -59,11 +59,11 @@ class ContainerAgent:
 
 
 @dataclass(frozen=True, slots=True)
-class Machine:
+class InstanceMetadata:
     """The metadata service of the machine."""
 
 
-Source = Keys | Process | WebIdentity | ContainerAgent | Machine
+Source = Keys | CredentialProcess | WebIdentity | ContainerAgent | InstanceMetadata
 
 
 def source_of(environment: Mapping[str, str]) -> Source:
@@ -82,7 +82,7 @@ def source_of(environment: Mapping[str, str]) -> Source:
         }
         return WebIdentity(file, Role(sts_endpoint(region), region, parameters))
     has_agent = any(environment.get(f"AWS_CONTAINER_CREDENTIALS_{kind}_URI") for kind in ("RELATIVE", "FULL"))
-    return ContainerAgent() if has_agent else Machine()
+    return ContainerAgent() if has_agent else InstanceMetadata()
 
 
 def role_of(environment: Mapping[str, str]) -> Role | None:
@@ -131,7 +131,7 @@ def _from_variables(environment: Mapping[str, str]) -> Keys | None:
     return None
 
 
-def _from_aws_profile(environment: Mapping[str, str]) -> Keys | Process | None:
+def _from_aws_profile(environment: Mapping[str, str]) -> Keys | CredentialProcess | None:
     """Return the keys or the credential process of the selected profile in AWS's credentials file."""
     profiles = configparser.ConfigParser(interpolation=None, strict=False, inline_comment_prefixes=("#", ";"))
     text = _read_config_file(environment, "AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")
@@ -148,7 +148,7 @@ def _from_aws_profile(environment: Mapping[str, str]) -> Keys | Process | None:
     if key and secret:
         return Keys(key, secret, token)
     command = profile.get("credential_process")
-    return Process(command) if command else None
+    return CredentialProcess(command) if command else None
 
 
 def _from_minio_alias(environment: Mapping[str, str]) -> Keys | None:

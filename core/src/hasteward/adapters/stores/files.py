@@ -86,6 +86,6 @@ def _path_for_ssh(memory_path: str) -> str:
     return f"${{{_FOLDER}}}/{Path(memory_path).name}"
 
 
-def launching(descriptors: tuple[int, ...]) -> tuple[str, ...]:
+def ssh_files_prefix(descriptors: tuple[int, ...]) -> tuple[str, ...]:
     """Return the command prefix that lets ssh find the key files which restic inherits; empty without any."""
     return _SET_FOLDER if descriptors else ()

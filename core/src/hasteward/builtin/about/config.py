@@ -32,10 +32,10 @@ def _answer(inputs: Inputs) -> Answer:
 
 def _password_source(inputs: Inputs) -> str:
     """Return the setting that supplies the repository's password, or the reason why no setting does."""
-    from hasteward.config.password import chosen
+    from hasteward.config.password import password_source
 
     try:
-        source = chosen(inputs.settings)
+        source = password_source(inputs.settings)
     except InvalidInput as error:
         return f"none ({error.message})"
     return f"{source.setting.name} ({source.place})"

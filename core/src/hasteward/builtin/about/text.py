@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import table
 

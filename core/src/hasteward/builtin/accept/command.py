@@ -21,7 +21,7 @@ GAP = per_run("gap", Kind.LIST, "Accept only the gap with this id, as `get backu
 
 def _text(data: AcceptData, paint: Paint) -> Iterable[str]:
     """Yield for each repository the accepted gaps or the error, and the plan in a dry run."""
-    from hasteward.cli.human import dry_run
+    from hasteward.cli.common_text import dry_run
     from hasteward.cli.render.hints import indented_hint
 
     for result in data.repositories:
@@ -42,8 +42,8 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.accept.request import AcceptRequest
     from hasteward.builtin.fleet.settings import chosen_repositories
     from hasteward.config.tables import tables
-    from hasteward.domain.gaps import split_ids
-    from hasteward.domain.snapshot import SnapshotFilter
+    from hasteward.domain.snapshots.gaps import split_ids
+    from hasteward.domain.snapshots.listing import SnapshotFilter
 
     settings = inputs.settings
     wanted = SnapshotFilter(

@@ -6,18 +6,18 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
-from hasteward.app.gaps import GapData, gaps_data
-from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, ErrorData, PlanData
+from hasteward.app.output.document import Result
+from hasteward.app.output.gaps import GapData, gaps_data
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused
-from hasteward.domain.gaps import BackupGap
-from hasteward.domain.history import open_gaps
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.snapshot import SnapshotFilter, entries
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.domain.units import some_of
-from hasteward.pipelines.gaps import accept
+from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ class AcceptedData(Result):
 
 @dataclass(frozen=True, slots=True)
 class AcceptData(Result):
-    """The result of `accept`. `unread` are the configured repositories that were not selected."""
+    """The result of `record_acceptance`. `unread` are the configured repositories that were not selected."""
 
     cluster: ClusterData
     repositories: tuple[AcceptedData, ...]
@@ -234,4 +234,4 @@ class RecordAcceptance:
     def perform(self, run: Execution) -> None:
         """Store the acceptance as a new record, which also works in an append-only repository."""
         repository = run.repository(self.repository)
-        accept(repository, self.cluster, self.ids, run.clock.now(), self.repository.stall_seconds)
+        record_acceptance(repository, self.cluster, self.ids, run.clock.now(), self.repository.stall_seconds)

@@ -7,9 +7,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.global_flags import GLOBAL_FLAGS
+from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
-from hasteward.cli.shared.around import AROUND_BACKUP
+from hasteward.cli.shared.hooks import AROUND_BACKUP
 from hasteward.cli.shared.selection import MAY_SHRINK
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
@@ -110,9 +110,9 @@ def _add_hooks(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> 
     optional = [setting for setting in AROUND_BACKUP if setting.default is None]
     if not any(inputs.settings.resolved(setting.name).value for setting in optional):
         return request
-    from hasteward.builtin.backup.around import surrounded
+    from hasteward.builtin.backup.hooks import with_hooks
 
-    return surrounded(request, inputs, request.cluster, getattr(request, "repository", None))
+    return with_hooks(request, inputs, request.cluster, getattr(request, "repository", None))
 
 
 def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None) -> BackupRequest:
@@ -123,7 +123,7 @@ def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None)
     """
     from hasteward.builtin.backup.configuration import configuration
     from hasteward.builtin.backup.request import BackupRequest, ContinuedBackup
-    from hasteward.domain.gaps import split_ids
+    from hasteward.domain.snapshots.gaps import split_ids
 
     settings = inputs.settings
     schedule = _schedule(settings)

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 from hasteward.cli.catalog import installed
 from hasteward.cli.shared import ACCESS, SELECTION, VIA
 from hasteward.cli.shared.selection import MAY_SHRINK
+from hasteward.config.redaction import without_secrets
 from hasteward.config.resolve import Origin
-from hasteward.config.saved import without_secrets
 from hasteward.config.setting import KnownSettings, Setting, engine_settings
 
 if TYPE_CHECKING:

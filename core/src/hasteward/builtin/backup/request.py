@@ -7,25 +7,25 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.document import Result
-from hasteward.app.gaps import GapData, gap_facts, gaps_data
-from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, ErrorData, PlanData
-from hasteward.app.space import after_writing
+from hasteward.app import permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.gaps import GapData, gap_facts, gaps_data
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.app.storage.space import after_writing
 from hasteward.builtin.backup.manifest_cache import LastManifest
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
-from hasteward.domain.gaps import INCOMPLETE, SHRUNK
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.snapshot import SnapshotType
+from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK
+from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import size, some_of
-from hasteward.kit.dead_scratch import remove_dead
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import incomplete_in
-from hasteward.pipelines.member import save_member
-from hasteward.pipelines.native import native_backup
+from hasteward.kit.scratch.cleanup import remove_abandoned_folders
+from hasteward.pipelines.backup.member import save_member
+from hasteward.pipelines.backup.native import native_backup
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.snapshots.catalog import describe_incomplete
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -113,7 +113,7 @@ class BackupData(Result):
                 " time, leave out its rows with --exclude-table-data"
             )
         else:
-            text = incomplete_in(self.snapshot, [database])
+            text = describe_incomplete(self.snapshot, [database])
             hint = (
                 f"to see which restore to repeat or undo: hasteward get kept {flags};"
                 f" if it is whole: hasteward discard {flags} --mark {shlex.quote(database)}"
@@ -181,7 +181,7 @@ class BackupRequest:
         repository = run.repository(self.repository)
         if self.usual_size is None:
             repository.prefetch("snapshots")
-        rights.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
+        permissions.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
         snapshot_type = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
         selection = self.selection if self.instance is None else WHOLE
         options = BackupOptions(
@@ -197,7 +197,7 @@ class BackupRequest:
         context = run.context(self.cluster)
         if not run.dry_run:
             # Remove the scratch servers of killed restore tests here, because no other test may follow.
-            remove_dead(context)
+            remove_abandoned_folders(context)
         pipeline = backup if self.instance is None else save_member
         result = pipeline(engine, context, cluster, repository, options)
         if not result.dry_run:
@@ -261,7 +261,7 @@ class NativeBackupRequest:
         """Start the backup, and wait for its end."""
         engine = run.engine(self.cluster, Capability.NATIVE)
         cluster = self.cluster.cluster
-        rights.require(run, self.cluster, engine, Capability.NATIVE)
+        permissions.require(run, self.cluster, engine, Capability.NATIVE)
         result = native_backup(engine, run.context(self.cluster), cluster)
         outcome = result.outcome
         return BackupData(

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.human import dry_run, facts, flags
+from hasteward.cli.common_text import dry_run, facts, flags
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.gaps import ways_out
+from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
-from hasteward.domain.gaps import INCOMPLETE, SHRUNK
+from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def backup(data: BackupData, paint: Paint, *, members: bool = True) -> Iterable[
         yield _restore_hint(data)
     for gap in gaps:
         yield f"{paint.warn(f'Gap {gap.id}')}: {gap.text}"
-        yield from ways_out(gap, flags(data.cluster))
+        yield from gap_advice(gap, flags(data.cluster))
     for error in data.incomplete_errors():
         yield f"{paint.bad('error')}: {error.message}"
         yield from indented_hint(error.hint)

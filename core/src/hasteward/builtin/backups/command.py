@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
-from hasteward.cli.global_flags import GLOBAL_FLAGS
+from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.domain.errors import InvalidInput
@@ -23,9 +23,9 @@ def _repository(inputs: Inputs) -> RepositoryRequest:
 
     A BackupRepository is such a declaration. Raises InvalidInput if there are several to choose from.
     """
+    from hasteward.cli.diagnostics.missing_settings import require_all
+    from hasteward.cli.inference.repositories import declared_repositories
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.missing import require_all
-    from hasteward.cli.repositories import declared_repositories
     from hasteward.config.resolve import Origin, Settings
 
     settings = inputs.settings

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
-from hasteward.app.gaps import GapData, gaps_data
-from hasteward.domain.history import open_gaps
-from hasteward.domain.records import known_damage
-from hasteward.domain.snapshot import SnapshotFilter, entries
+from hasteward.app.output.document import Result
+from hasteward.app.output.gaps import GapData, gaps_data
+from hasteward.domain.backups.history import open_gaps
+from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:

@@ -6,16 +6,16 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.gaps import ways_out
+from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.gaps import INCOMPLETE, SHRUNK, clipped
+from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.units import counted, size
-from hasteward.domain.verdict import VerdictResult
 
 if TYPE_CHECKING:
-    from hasteward.app.gaps import GapData
+    from hasteward.app.output.gaps import GapData
     from hasteward.builtin.backups.request import BackupsData, SnapshotData
 
 
@@ -59,7 +59,7 @@ def _open_gap_lines(data: BackupsData, paint: Paint, flag: str) -> Iterator[str]
         backup, gap = newest[gap_id]
         origin = f"of {backup.namespace}/{backup.cluster}, since {moment(gap.since)}"
         yield f"{paint.warn(f'Gap {gap.id}')} {origin}: {gap.text}"
-        yield from ways_out(gap, ClusterRef(backup.engine, backup.namespace, backup.cluster).flags + flag)
+        yield from gap_advice(gap, ClusterRef(backup.engine, backup.namespace, backup.cluster).flags + flag)
 
 
 def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
@@ -108,7 +108,7 @@ def _proof_cell(snapshot: SnapshotData, paint: Paint) -> str:
     for label, accepted in (("gap", False), ("accepted gap", True)):
         names = [_gap_name(gap) for gap in gaps if gap.accepted is accepted]
         if len(names) == 1:
-            flaws.append(f"{label}: {clipped(names[0], 40)}")
+            flaws.append(f"{label}: {truncate_text(names[0], 40)}")
         elif names:
             flaws.append(counted(len(names), label))
     if flaws:

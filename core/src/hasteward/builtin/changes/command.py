@@ -31,7 +31,7 @@ _MIN_ROWS = per_run(
 
 
 def _text(data: ChangesData, _paint: Paint) -> Iterable[str]:
-    from hasteward.cli.human import flags
+    from hasteward.cli.common_text import flags
     from hasteward.cli.render.units import moment, table
 
     if not data.changes:

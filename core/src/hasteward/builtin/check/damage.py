@@ -6,8 +6,15 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward.domain.records import short
-from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotEntry, SnapshotType, entries, manifest_path
+from hasteward.domain.snapshots.damage import shorten_id
+from hasteward.domain.snapshots.listing import (
+    PROOF,
+    Snapshot,
+    SnapshotEntry,
+    SnapshotType,
+    entries,
+    manifest_path,
+)
 
 
 class DamagedPart(StrEnum):
@@ -31,7 +38,7 @@ class DamagedBackup:
     lack: DamagedPart
 
 
-def damaged(
+def find_damaged_backups(
     snapshots: Sequence[Snapshot],
     broken: Collection[str],
     *,
@@ -41,7 +48,7 @@ def damaged(
     """Return the damaged backups, newest first. `broken` are the ids of snapshots with unreadable files.
 
     A manifest is saved first, so a manifest without data may be from a run that never became a backup. It
-    counts only if the backup is known to have existed: it has a verdict, or its `short` id is in `seen`.
+    counts only if the backup is known to have existed: it has a verdict, or its `shorten_id` id is in `seen`.
     """
     # Snapshots with the same tree share their files, and so the damage.
     damaged_trees = {snapshot.tree for snapshot in snapshots if snapshot.id in broken}
@@ -55,7 +62,7 @@ def damaged(
     backups += [
         DamagedBackup(manifest, DamagedPart.SNAPSHOT)
         for manifest in orphaned_manifests(snapshots)
-        if short(manifest.id) in seen or manifest.tree in verified_manifest_trees
+        if shorten_id(manifest.id) in seen or manifest.tree in verified_manifest_trees
     ]
     return sorted(backups, key=lambda backup: (backup.snapshot.time, backup.snapshot.id), reverse=True)
 

@@ -10,17 +10,23 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.restic.program import program_name
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution, launcher_of
-from hasteward.app.report import error_data
-from hasteward.app.results import ErrorData
-from hasteward.builtin.check.damage import DamagedBackup, DamagedPart, by_cluster, damaged, orphaned_manifests
-from hasteward.builtin.check.memory import CheckMemory
-from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_again, share_due
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ErrorData
+from hasteward.builtin.check.damage import (
+    DamagedBackup,
+    DamagedPart,
+    by_cluster,
+    find_damaged_backups,
+    orphaned_manifests,
+)
+from hasteward.builtin.check.records import CheckRecords
+from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_due, share_to_reread
 from hasteward.domain.errors import ExitCode, HastewardError, Unproven
 from hasteward.domain.events import PhaseStarted, Progress
-from hasteward.domain.records import short
-from hasteward.domain.snapshot import Snapshot, entries
+from hasteward.domain.snapshots.damage import shorten_id
+from hasteward.domain.snapshots.listing import Snapshot, entries
 from hasteward.domain.units import counted
 from hasteward.ports.request import RepositoryRequest
 
@@ -157,7 +163,7 @@ class CheckRequest:
             info = repository.open()
             launcher = launcher_of(repository)
         before = repository.snapshots()
-        records = CheckMemory(run, repository, self.repository.stall_seconds, before)
+        records = CheckRecords(run, repository, self.repository.stall_seconds, before)
         share, again = self._shares(run, records)
         what = f"the structure and {share} of the data" if share.parts else "the structure"
         run.recorder.emit(PhaseStarted("check", f"checking {what}{_AGAIN if records.packs else ''}"))
@@ -173,10 +179,10 @@ class CheckRequest:
         snapshots = [
             snapshot for snapshot in repository.snapshots() if snapshot.short_id not in damage.snapshots
         ]
-        orphans = {short(manifest.id) for manifest in orphaned_manifests(snapshots)}
+        orphans = {shorten_id(manifest.id) for manifest in orphaned_manifests(snapshots)}
         # If snapshot files are damaged, every orphaned manifest counts as a lost backup.
         seen = orphans if damage.snapshots or not orphans else records.seen_manifests()
-        damaged_backups = damaged(snapshots, broken, no_index=damage.no_index, seen=seen)
+        damaged_backups = find_damaged_backups(snapshots, broken, no_index=damage.no_index, seen=seen)
         findings = (*_access_findings(access), *damage.messages)
         is_intact = not findings and not damaged_backups
         if is_intact:
@@ -197,18 +203,18 @@ class CheckRequest:
             damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
             clusters=_cluster_summaries(snapshots, damaged_backups),
             read_again=bool(records.packs),
-            leftovers=len(orphans - {short(backup.snapshot.id) for backup in damaged_backups}),
+            leftovers=len(orphans - {shorten_id(backup.snapshot.id) for backup in damaged_backups}),
         )
         if is_intact and not data.backups:
             run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
         return data
 
-    def _shares(self, run: Execution, memory: CheckMemory) -> tuple[Share, Share]:
+    def _shares(self, run: Execution, memory: CheckRecords) -> tuple[Share, Share]:
         """Return the share of the data that is due, and the extra share to reread because of earlier
         damage.
         """
         share = EVERYTHING if self.everything else share_due(run.begun, memory.last, self.days)
-        again = share_again(memory.packs, share)
+        again = share_to_reread(memory.packs, share)
         return (again, NOTHING) if again.whole else (share, again)
 
 
@@ -220,12 +226,12 @@ def _subsets(share: Share) -> list[str]:
 @contextmanager
 def _explain_open_failure(location: str) -> Iterator[None]:
     """Turn a failure to open the repository into Unproven if damage to its config or keys is the cause."""
-    from hasteward.builtin.check.restic import closed_by
+    from hasteward.builtin.check.restic import damage_preventing_open
 
     try:
         yield
     except HastewardError as error:
-        if why := closed_by(error, location):
+        if why := damage_preventing_open(error, location):
             raise Unproven(
                 f"{why}: nothing in the repository can be restored until it is repaired",
                 hint="restore the file from a copy of the repository or a snapshot of its volume,"
@@ -241,7 +247,7 @@ def _affected_snapshots(
     """Return the ids of the snapshots that need damaged data. Without an index, no search is possible."""
     if findings.no_index or not findings.messages:
         return frozenset()
-    from hasteward.builtin.check.affected import affected
+    from hasteward.builtin.check.affected_snapshots import affected
 
     run.recorder.emit(PhaseStarted("damage", "looking for the backups that need damaged data"))
     return affected(launcher, findings, {snapshot.id: snapshot.tree for snapshot in snapshots})

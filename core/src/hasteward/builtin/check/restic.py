@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from hasteward.adapters.restic.failures import UNREACHABLE
 from hasteward.adapters.restic.location import local_path, redact_location
 from hasteward.adapters.restic.process import Launcher, Query, ResticStalled
-from hasteward.builtin.check.undelivered import messages, undelivered
+from hasteward.builtin.check.undelivered_files import messages, undelivered
 from hasteward.domain.errors import (
     DependencyError,
     HastewardError,
@@ -234,7 +234,7 @@ def parse(complaints: Iterable[str], answer: bytes = b"") -> Findings:
     )
 
 
-def closed_by(error: HastewardError, location: str) -> str:
+def damage_preventing_open(error: HastewardError, location: str) -> str:
     """Describe the damage that keeps the repository from opening; "" if `error` has another cause."""
     if _WITHHELD.search(error.message) or UNREACHABLE.search(error.message):
         return ""

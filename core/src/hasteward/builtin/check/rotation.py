@@ -60,7 +60,7 @@ def share_due(now: datetime, last: datetime | None, days: int) -> Share:
     )
 
 
-def share_again(packs: Collection[str], due: Share) -> Share:
+def share_to_reread(packs: Collection[str], due: Share) -> Share:
     """Return the parts to read in addition to `due`, so that earlier damage is checked again.
 
     `packs` are the first bytes, in hex, of the names of the suspect files; restic assigns files to parts

@@ -32,7 +32,7 @@ WITHIN = Setting(
 
 def _text(data: CopyData, paint: Paint) -> Iterable[str]:
     """Yield the plan of a dry run, and for each target its error or what it has received."""
-    from hasteward.cli.human import dry_run
+    from hasteward.cli.common_text import dry_run
     from hasteward.cli.render.hints import indented_hint
     from hasteward.domain.units import size
 
@@ -51,9 +51,9 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
 def _work(inputs: Inputs) -> Work:
     """Build the copy request from the command line, validating --to and --within."""
     from hasteward.builtin.copy.request import CopyRequest
-    from hasteward.cli.repositories import named_repository
-    from hasteward.domain.retention_policy import SPAN, before
-    from hasteward.domain.snapshot import SnapshotFilter
+    from hasteward.cli.inference.repositories import named_repository
+    from hasteward.domain.backups.retention_policy import SPAN, subtract_duration
+    from hasteward.domain.snapshots.listing import SnapshotFilter
 
     settings = inputs.settings
     names = settings.items("to")
@@ -74,7 +74,7 @@ def _work(inputs: Inputs) -> Work:
             "" if kind == "all" else kind,
             clusters=inputs.limits,
         ),
-        since=before(inputs.execution.begun, within) if within else None,
+        since=subtract_duration(inputs.execution.begun, within) if within else None,
     )
     return Work(request, _text)
 

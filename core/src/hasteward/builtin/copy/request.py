@@ -8,20 +8,20 @@ from datetime import datetime
 from typing import Any, ClassVar
 
 from hasteward.adapters.restic.location import command_for
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution, launcher_of
-from hasteward.app.lines import plan_data
-from hasteward.app.report import error_data
-from hasteward.app.results import ErrorData, PlanData
-from hasteward.app.space import after_writing
-from hasteward.builtin.copy.rules import MissingBackup, lacking, not_arrived
+from hasteward.app.output.document import Result
+from hasteward.app.output.event_lines import plan_data
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ErrorData, PlanData
+from hasteward.app.storage.space import after_writing
+from hasteward.builtin.copy.rules import MissingBackup, missing_backups, not_arrived
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.saved import without_passwords
-from hasteward.domain.snapshot import Snapshot, SnapshotFilter
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter
+from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted, size, some_of
-from hasteward.pipelines.holding import holding
+from hasteward.pipelines.snapshots.hold import hold_if_supported
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
 
@@ -159,7 +159,7 @@ class CopyRequest:
                     code="copy.same",
                 )
             existing = target.repository.snapshots()
-            target.lacks, target.there = lacking(source_snapshots, existing, self.wanted, self.since)
+            target.lacks, target.there = missing_backups(source_snapshots, existing, self.wanted, self.since)
         except RepositoryMissing as error:
             error.hint = self._init_hint(target.request, error.hint)
             target.error = error
@@ -198,7 +198,7 @@ def _copy_to_all(run: Execution, source: Repository, targets: Sequence[_CopyTarg
     """Copy to one target after the other, while a lock keeps prunes away from the source."""
     # The lock is on the whole repository, so any snapshot will do.
     any_backup = next(target.lacks[0].backup for target in targets if target.lacks)
-    with holding(source, any_backup.id) as wait_for_lock:
+    with hold_if_supported(source, any_backup.id) as wait_for_lock:
         wait_for_lock()
         for target in targets:
             _copy_to_target(run, source, target)

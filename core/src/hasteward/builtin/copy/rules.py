@@ -12,10 +12,10 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.domain.gaps import accepted_ids
-from hasteward.domain.pins import DEFAULT_DAYS, Pin
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
-from hasteward.domain.verdict import subject
+from hasteward.domain.snapshots.gaps import accepted_ids
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
+from hasteward.domain.snapshots.pins import DEFAULT_DAYS, Pin
+from hasteward.domain.snapshots.verdict import verdict_subject
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class MissingBackup:
     proven: bool = field(default=False, compare=False)
 
 
-def lacking(
+def missing_backups(
     source: Sequence[Snapshot],
     target: Sequence[Snapshot],
     wanted: SnapshotFilter,
@@ -56,7 +56,7 @@ def lacking(
         is_old = since is not None and backup.time < since and not (new_records and is_present)
         if not wanted.matches(backup) or is_old or (backup.is_recovered and not wanted.type):
             continue
-        own_verdicts = verdicts[subject(backup.tree, entry.manifest_tree)]
+        own_verdicts = verdicts[verdict_subject(backup.tree, entry.manifest_tree)]
         proof = [by_id[entry.manifest_id], *own_verdicts] if entry.proven else []
         parts = tuple(part for part in (*new_records, *proof, backup) if _copy_key(part) not in present)
         present.update(map(_copy_key, new_records))

@@ -53,7 +53,7 @@ SNAPSHOT_IDS = per_run(
 def _manifests_work(inputs: Inputs) -> Work:
     from hasteward.builtin.diff.request import DiffRequest
     from hasteward.builtin.diff.text import diff
-    from hasteward.domain.snapshot import SnapshotFilter
+    from hasteward.domain.snapshots.listing import SnapshotFilter
 
     settings = inputs.settings
     engine, namespace, cluster = (settings.text(name) for name in ("engine", "namespace", "cluster"))

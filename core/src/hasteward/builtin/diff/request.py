@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
-from hasteward.builtin.diff.rules import Change, changes, named, recorded, sections
+from hasteward.app.output.document import Result
+from hasteward.builtin.diff.rules import Change, catalog_numbers, changes, display_path, section_sizes
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, entries
-from hasteward.pipelines.catalog import called, require_one_cluster
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries
+from hasteward.pipelines.snapshots.catalog import require_one_cluster, snapshot_by_id
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.domain.manifest import Manifest
+    from hasteward.domain.snapshots.manifest import Manifest
     from hasteward.ports.repository import Repository
 
 
@@ -84,15 +84,17 @@ class DiffRequest:
         older, newer = sorted(pair, key=lambda entry: entry.position)
         before = manifest_of(repository, older)
         after = manifest_of(repository, newer)
-        sizes_before = recorded(before, "sizes")
-        sizes_after = recorded(after, "sizes")
+        sizes_before = catalog_numbers(before, "sizes")
+        sizes_after = catalog_numbers(after, "sizes")
         has_table_sizes = bool(sizes_before and sizes_after)
         return DiffData(
             older=_compared_data(older, before.size),
             newer=_compared_data(newer, after.size),
-            sections=_changes_data(changes(sections(before), sections(after))),
+            sections=_changes_data(changes(section_sizes(before), section_sizes(after))),
             tables=_changes_data(changes(sizes_before, sizes_after)) if has_table_sizes else (),
-            objects=_changes_data(changes(recorded(before, "counts"), recorded(after, "counts"))),
+            objects=_changes_data(
+                changes(catalog_numbers(before, "counts"), catalog_numbers(after, "counts"))
+            ),
             recorded=has_table_sizes,
             files=_file_changes(repository, (older, newer), (before, after)),
         )
@@ -105,7 +107,7 @@ class DiffRequest:
         """
         if len(self.snapshots) > 2:  # noqa: PLR2004 (two are compared)
             raise InvalidInput("only two snapshots can be compared", code="snapshot.many")
-        named_entries = [called(listed, reference) for reference in self.snapshots]
+        named_entries = [snapshot_by_id(listed, reference) for reference in self.snapshots]
         if len(named_entries) > 1:
             return named_entries
         backups = [entry for entry in listed if not entry.snapshot.is_recovered]
@@ -149,7 +151,7 @@ def _file_changes(
     older, newer = pair
     files = []
     for path, change in changed_files(launcher_of(repository), older.snapshot.id, newer.snapshot.id):
-        name = named(path, manifests)
+        name = display_path(path, manifests)
         if name:
             files.append(FileData(name, change))
     return tuple(files)

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from datetime import datetime
 
-from hasteward.app.document import Result
-from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, ErrorData, PlanData
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.builtin.diff.request import DiffData
 from hasteward.domain.errors import ExitCode, RunFailed
-from hasteward.domain.snapshot import Snapshot
+from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.domain.units import some_of
-from hasteward.pipelines.dump_choice import member_of
+from hasteward.pipelines.snapshots.dump_choice import member_of
 from hasteward.ports.comparison import ComparedTable
 
 

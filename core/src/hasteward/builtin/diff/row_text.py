@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.app.output_file import STDOUT
-from hasteward.cli.human import dry_run
+from hasteward.cli.common_text import dry_run
 from hasteward.cli.render.units import Verbatim, moment, table
-from hasteward.domain.snapshot import SnapshotType
+from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.units import counted, some_of
 from hasteward.kit.quoting import printable
 

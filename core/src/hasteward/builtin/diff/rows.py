@@ -8,8 +8,8 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.lineage import default_lineage
-from hasteward.app import rights
-from hasteward.app.results import ClusterData
+from hasteward.app import permissions
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.diff.row_commands import next_commands
 from hasteward.builtin.diff.row_results import (
     ComparedDatabaseData,
@@ -18,11 +18,11 @@ from hasteward.builtin.diff.row_results import (
     RowDiffData,
 )
 from hasteward.domain.capability import Capability
-from hasteward.pipelines.catalog import LATEST
-from hasteward.pipelines.cluster_history import ClusterHistory
 from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
 from hasteward.pipelines.compare.run import CompareResult, ComparisonRun, by_ids
 from hasteward.pipelines.compare.sides import is_branch
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.snapshots.catalog import LATEST
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ class RowDiffRequest(CompareParameters):
     def _require(self, run: Execution, capability: Capability) -> None:
         """Raise unless the engine has the capability and the user has the privileges that it needs."""
         engine = run.engine(self.cluster, capability)
-        rights.require(run, self.cluster, engine, capability, leased=False)
+        permissions.require(run, self.cluster, engine, capability, leased=False)
 
     def _base_command(self) -> str:
         flags = self.cluster.flags + self.repository.words if self.flags is None else self.flags

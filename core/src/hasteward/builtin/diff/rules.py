@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from hasteward.domain.manifest import Manifest
+from hasteward.domain.snapshots.manifest import Manifest
 
 #: sizes or counts, keyed by database ("" for a section) and name
 Numbers = Mapping[tuple[str, str], int]
@@ -40,12 +40,12 @@ def changes(before: Numbers, after: Numbers) -> tuple[Change, ...]:
     return tuple(sorted(differences, key=lambda change: -abs(change.by)))
 
 
-def sections(manifest: Manifest) -> Numbers:
+def section_sizes(manifest: Manifest) -> Numbers:
     """Return the size of each section of the dump in bytes. Each database is a section."""
     return {("", section.key): section.length for section in manifest.sections}
 
 
-def recorded(manifest: Manifest, statistic: str) -> Numbers:
+def catalog_numbers(manifest: Manifest, statistic: str) -> Numbers:
     """Return a statistic of all databases: ``sizes`` (bytes by table) or ``counts`` (objects by kind)."""
     numbers = {}
     for database, entry in _databases(manifest):
@@ -54,7 +54,7 @@ def recorded(manifest: Manifest, statistic: str) -> Numbers:
     return numbers
 
 
-def named(path: str, manifests: Iterable[Manifest]) -> str:
+def display_path(path: str, manifests: Iterable[Manifest]) -> str:
     """Translate a path in a snapshot to a path that starts with the name of its backed-up directory.
 
     Returns "" if the path is in none of the manifests' directories.

@@ -24,8 +24,8 @@ def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | Hastew
     An explicit `backups_path` comes first, then the repository of the named `cluster`, then the first
     repository of the configuration file.
     """
-    from hasteward.cli.clusters import cluster_tables, default_repository
-    from hasteward.cli.repositories import named_repository
+    from hasteward.cli.inference.clusters import cluster_tables, default_repository
+    from hasteward.cli.inference.repositories import named_repository
     from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
 
@@ -73,9 +73,9 @@ def _work(inputs: Inputs) -> Work:
     """Build the request for what the settings select: a ``--via`` server, one cluster, or all clusters."""
     from hasteward.builtin.doctor.request import CheckData, DoctorRequest
     from hasteward.builtin.doctor.text import doctor
-    from hasteward.cli.clusters import cluster_inputs, cluster_tables, uncovered_data
-    from hasteward.cli.notify_probe import REMEDY, notify_problems
-    from hasteward.cli.unknown import no_cluster
+    from hasteward.cli.diagnostics.explanations import no_cluster
+    from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables, uncovered_data
+    from hasteward.cli.notifications.probe import REMEDY, notify_problems
     from hasteward.config.resolve import Origin
 
     inputs.warn_of_unread_file()

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from hasteward.app.clusters import Search, discovering, each
+from hasteward.app.clusters import Search, discovering_engines, map_in_threads
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.permissions import GRANT, missing_permissions, required_permissions
 from hasteward.app.recovery import check_window
-from hasteward.app.report import known
-from hasteward.app.rights import GRANT, missing_rights, rights
 from hasteward.domain.capability import Capability, EngineInfo, Supported
-from hasteward.domain.check import Check, Verdict
+from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
@@ -31,13 +31,13 @@ def check_engines(
     Yields each check with its cluster, which is None if the check is not about a single cluster.
     """
     engines = [engine for _, engine in sorted(run.plugins.engines.items())]
-    searched_engines = discovering(run)
+    searched_engines = discovering_engines(run)
     clusters, unread = search.all(run, searched_engines)
     if only:
         clusters = [(engine, cluster) for engine, cluster in clusters if cluster.cluster.name == only]
         if not clusters:
             text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
-            yield None, Check("cluster", text, Verdict.PROBLEM, "hasteward get status -A")
+            yield None, Check("cluster", text, CheckStatus.PROBLEM, "hasteward get status -A")
 
     may_have_clusters = {engine.info.name for engine, _ in (*clusters, *unread)}
     without_clusters = {engine.info.name for engine in searched_engines} - may_have_clusters
@@ -49,10 +49,12 @@ def check_engines(
             )
             yield None, check
     for engine, failure in unread:
-        yield None, Check("clusters", f"{engine.info.name}: {failure.reason}", Verdict.SKIPPED)
+        yield None, Check("clusters", f"{engine.info.name}: {failure.reason}", CheckStatus.SKIPPED)
 
     checkable = [(engine, cluster) for engine, cluster in clusters if engine.supports(Capability.CHECKS)]
-    results = each(checkable, lambda pair: _check_discovered_cluster(run, search, repository, *pair))
+    results = map_in_threads(
+        checkable, lambda pair: _check_discovered_cluster(run, search, repository, *pair)
+    )
     for (_, cluster), checks in zip(checkable, results, strict=True):
         yield from ((cluster.cluster, check) for check in checks)
 
@@ -63,14 +65,14 @@ def _check_privileges(kubernetes: Kubernetes, namespace: str, info: EngineInfo, 
     If they allow no command, that is a problem, unless the engine has no cluster there (`needed` is False).
     """
     required = {
-        command: tuple(right for right in rights(info, *needs) if right.always)
+        command: tuple(right for right in required_permissions(info, *needs) if right.always)
         for command, needs in _supported_commands(info).items()
     }
     all_required = tuple(dict.fromkeys(chain.from_iterable(required.values())))
     try:
-        missing = set(missing_rights(kubernetes, namespace, all_required))
+        missing = set(missing_permissions(kubernetes, namespace, all_required))
     except HastewardError as error:
-        return Check("rights", error.message, Verdict.PROBLEM, error.hint)
+        return Check("rights", error.message, CheckStatus.PROBLEM, error.hint)
     lacking = {}
     for command, needs in required.items():
         lacking[command] = [str(right) for right in needs if str(right) in missing]
@@ -82,7 +84,7 @@ def _check_privileges(kubernetes: Kubernetes, namespace: str, info: EngineInfo, 
         return Check("rights", f"{text} {', '.join(sorted(missing))}")
     if not allowed:
         text = f"{info.name}: missing in namespace {namespace}: {', '.join(sorted(missing))}"
-        return Check("rights", text, Verdict.PROBLEM, f"{GRANT} in namespace {namespace}")
+        return Check("rights", text, CheckStatus.PROBLEM, f"{GRANT} in namespace {namespace}")
     denied = [f"{command} would also need {', '.join(lacks)}" for command, lacks in lacking.items() if lacks]
     return Check(
         "rights",
@@ -115,7 +117,7 @@ def _check_discovered_cluster(
     cluster: FoundCluster,
 ) -> Sequence[Check]:
     if cluster.problem:
-        return (Check("cluster", cluster.problem, Verdict.PROBLEM),)
+        return (Check("cluster", cluster.problem, CheckStatus.PROBLEM),)
     return check_with_window(run, search.request(engine, cluster), repository)
 
 
@@ -127,7 +129,7 @@ def check_with_window(
     The window is not read if the engine ran checks and none of them passed.
     """
     checks = check_cluster(run, request)
-    is_reachable = not checks or any(check.verdict is Verdict.OK for check in checks)
+    is_reachable = not checks or any(check.verdict is CheckStatus.OK for check in checks)
     window = check_window(run, request, repository) if is_reachable else None
     return (*checks, window) if window else checks
 
@@ -137,7 +139,7 @@ def check_cluster(run: Execution, request: ClusterRequest) -> Sequence[Check]:
     try:
         engine = run.engine(request)
         if not engine.supports(Capability.CHECKS):
-            return (Check("cluster", f"engine {engine.info.name} has no checks", Verdict.SKIPPED),)
+            return (Check("cluster", f"engine {engine.info.name} has no checks", CheckStatus.SKIPPED),)
         return engine.require(Capability.CHECKS).checks(context=run.context(request), cluster=request.cluster)
     except Exception as failure:  # noqa: BLE001  it must not stop the checks of other clusters
-        return (Check.failed("cluster", known(failure)),)
+        return (Check.failed("cluster", as_hasteward_error(failure)),)

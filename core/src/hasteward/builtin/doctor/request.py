@@ -8,18 +8,18 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.clusters import Search, each
-from hasteward.app.document import Result
-from hasteward.app.observed import check_own_observers
-from hasteward.app.opening import Opening
-from hasteward.app.protection import store_protections
-from hasteward.app.report import known
-from hasteward.app.results import ClusterData
-from hasteward.app.rights import connect
-from hasteward.app.space import Measuring, remedy
+from hasteward.app.clusters import Search, map_in_threads
+from hasteward.app.observing.loader import check_own_observers
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.output.results import ClusterData
+from hasteward.app.permissions import connect
+from hasteward.app.storage.open_request import Opening
+from hasteward.app.storage.protection import store_protections
+from hasteward.app.storage.space import Measuring, remedy
 from hasteward.builtin.doctor.readiness import check_engines, check_with_window
+from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import ExitCode, HastewardError
-from hasteward.domain.space import shortage
 from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.kubernetes import SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
@@ -138,7 +138,7 @@ class DoctorRequest:
             for protection in store_protections(run, self.repository, "checking the object locks"):
                 yield from (_check_data(check, None) for check in protection.checks())
         except (HastewardError, ModuleNotFoundError) as error:
-            yield _problem("protection", known(error))
+            yield _problem("protection", as_hasteward_error(error))
 
     def _check_hosts(self, run: Execution) -> Iterator[CheckData]:
         """Check the clusters that are reached without Kubernetes, several at a time."""
@@ -149,7 +149,7 @@ class DoctorRequest:
                 run, request, _usable(self.repositories.get(request.cluster, self.repository))
             )
 
-        for request, checks in zip(self.clusters, each(self.clusters, ask), strict=True):
+        for request, checks in zip(self.clusters, map_in_threads(self.clusters, ask), strict=True):
             yield from (_check_data(check, request.cluster) for check in checks)
 
     def _check_kubernetes(self, run: Execution) -> Iterator[CheckData]:

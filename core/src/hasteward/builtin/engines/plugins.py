@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.cli.command import Answer, Command
 
 if TYPE_CHECKING:

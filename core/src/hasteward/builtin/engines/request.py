@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.builtin.engines.old_names import old_names
 from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.errors import InvalidInput

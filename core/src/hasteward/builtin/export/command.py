@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
-from hasteward.cli.global_flags import GLOBAL_FLAGS
+from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import CLUSTER, PART, REPOSITORY, SNAPSHOT, TABLE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput

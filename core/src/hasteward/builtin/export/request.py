@@ -5,21 +5,21 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app import output_file, rights
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app import output_file, permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import size
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find
-from hasteward.pipelines.dump_choice import choose, is_capture, wanted_snapshot
-from hasteward.pipelines.elsewhere import require_one_database
-from hasteward.pipelines.export import ExportResult, export
-from hasteward.pipelines.extract import extract
-from hasteward.pipelines.owner import succession
+from hasteward.pipelines.export.run import ExportResult, export
+from hasteward.pipelines.extract.run import extract
+from hasteward.pipelines.restore.destination import require_one_database
+from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, find_snapshot
+from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter, is_capture
+from hasteward.pipelines.snapshots.ownership import describe_succession
 from hasteward.ports.context import ExportOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -148,13 +148,15 @@ class ExportRequest:
             )
         repository.open()
         if self.raw and capture is not None:
-            wanted = wanted_snapshot(capture, cluster, instance)
+            wanted = dump_filter(capture, cluster, instance)
             if self.snapshot not in {LATEST, LATEST_VERIFIED}:
                 # an id can also name other files of a member, for example WAL that a repair has saved
                 wanted = replace(wanted, path="")
-            return find(repository, self.snapshot, wanted, tell=run.recorder.emit, now=run.clock.now())
+            return find_snapshot(
+                repository, self.snapshot, wanted, tell=run.recorder.emit, now=run.clock.now()
+            )
         layout = engine.layout(self.cluster.options)
-        entry = choose(
+        entry = choose_dump(
             engine,
             repository,
             self.snapshot,
@@ -168,10 +170,10 @@ class ExportRequest:
             tell=run.recorder.emit,
         )
         if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:
-            run.warn("snapshot.successor", succession(entry.snapshot, entry.predecessor))
+            run.warn("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
         if not is_capture(engine, entry):
             return entry
-        rights.require(run, self.cluster, engine, Capability.EXTRACT)
+        permissions.require(run, self.cluster, engine, Capability.EXTRACT)
         return extract(engine, run.context(self.cluster), cluster, repository, entry)
 
     def _show_plan(self, run: Execution, entry: SnapshotEntry) -> None:

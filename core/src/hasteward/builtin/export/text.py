@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.human import dry_run, facts
+from hasteward.cli.common_text import dry_run, facts
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import seconds
 from hasteward.domain.units import size

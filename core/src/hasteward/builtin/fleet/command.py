@@ -23,7 +23,7 @@ LATE = per_run(
 
 def _text(data: RetireData, paint: Paint) -> Iterable[str]:
     """Yield the text output of ``retire``: the plan of a dry run, or a line for each retired series."""
-    from hasteward.cli.human import dry_run
+    from hasteward.cli.common_text import dry_run
     from hasteward.cli.render.units import moment
 
     name = f"{data.cluster.namespace}/{data.cluster.name}"
@@ -40,7 +40,7 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
 def _work(inputs: Inputs) -> Work:
     """Build the request of ``retire``. Without ``--late``, plugins also forget the cluster."""
     from hasteward.builtin.fleet.retire import RetireAndForget, RetireRequest
-    from hasteward.domain.snapshot import SnapshotFilter
+    from hasteward.domain.snapshots.listing import SnapshotFilter
 
     settings = inputs.settings
     wanted = SnapshotFilter(

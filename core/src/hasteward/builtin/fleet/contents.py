@@ -10,16 +10,16 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.restic.disk import disk_of
-from hasteward.app.clusters import each
-from hasteward.app.report import known
+from hasteward.app.clusters import map_in_threads
+from hasteward.app.output.report import as_hasteward_error
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.listing import listing
+from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.records import known_damage
-from hasteward.domain.saved import without_passwords
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
-from hasteward.domain.space import expected_growth, shortage
+from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
 from hasteward.scheduling.evidence import Damaged, Fact, NearlyFull, Obstacle
 
@@ -101,7 +101,7 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         all_entries = entries(listed.snapshots)
         retired = rules.retirements(listed.snapshots)
     except Exception as failure:  # noqa: BLE001  one repository must not hide the others
-        return replace(contents, unread=known(failure).message)
+        return replace(contents, unread=as_hasteward_error(failure).message)
     return replace(
         contents,
         id=listed.id,
@@ -148,7 +148,7 @@ class Listings:
         for request in reversed(readable):
             if request.location not in self._by_location:
                 uncached[request.location] = request
-        contents = each(list(uncached.values()), self._read_repository, AT_ONCE)
+        contents = map_in_threads(list(uncached.values()), self._read_repository, AT_ONCE)
         self._by_location.update(zip(uncached, contents, strict=True))
         return [self._by_location[request.location] for request in readable]
 

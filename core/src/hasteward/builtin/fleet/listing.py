@@ -17,9 +17,9 @@ from pydantic import TypeAdapter
 
 from hasteward import __version__
 from hasteward.adapters.files import try_write
-from hasteward.adapters.restic.known import place_of
+from hasteward.adapters.restic.known_repositories import location_key
 from hasteward.adapters.restic.location import local_path
-from hasteward.domain.snapshot import Snapshot
+from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.kit.xdg import xdg_path
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ def _fingerprint(location: str) -> str:
 
 def _cache_file(location: str) -> Path | None:
     """Return the file that caches the repository's listing, or None if the user has no cache directory."""
-    name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
+    name = hashlib.sha256(os.fsencode(location_key(location))).hexdigest()
     return xdg_path(os.environ, "CACHE", f"hasteward/listings/{name}.json")
 
 

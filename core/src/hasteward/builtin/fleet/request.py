@@ -11,9 +11,9 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward.adapters.restic.location import redact_location
-from hasteward.app.clusters import each
-from hasteward.app.report import known
-from hasteward.app.results import ClusterData
+from hasteward.app.clusters import map_in_threads
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.contents import AT_ONCE, RepositoryContents, contents_of
 from hasteward.builtin.fleet.results import (
@@ -27,9 +27,9 @@ from hasteward.builtin.fleet.results import (
 from hasteward.builtin.fleet.rules import BackupState
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.records import known_damage
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry
-from hasteward.domain.tags import tag_text
+from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.tags import tag_text
 from hasteward.scheduling.evidence import Damaged, Evidence, Fact, Obstacle, Scheduled
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from hasteward.ports.request import RepositoryRequest
 
 
-class Row(NamedTuple):
+class FleetClusterRow(NamedTuple):
     """A cluster in one repository: its row in the output, and the facts about its backups."""
 
     data: FleetClusterData
@@ -49,7 +49,7 @@ class _RepositorySummary(NamedTuple):
 
     data: FleetRepositoryData
     evidence: Evidence
-    clusters: Sequence[Row] = ()
+    clusters: Sequence[FleetClusterRow] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,8 @@ class Fleet:
 
     `repositories` are keyed by name; the value is an error if the repository's settings are invalid. `tables`
     are the names of clusters in the configuration file, and `expected` the clusters that must have a backup.
-    An empty `engine` or `namespace` matches all. For `max_age` and `copied_every`, see `rules.judge`.
+    An empty `engine` or `namespace` matches all. For `max_age` and `copied_every`, see
+    `rules.assess_backups`.
     """
 
     repositories: Mapping[str, RepositoryRequest | HastewardError]
@@ -77,9 +78,9 @@ class Fleet:
     def survey(self, run: Execution) -> tuple[FleetData, list[Evidence]]:
         """Read all repositories in parallel. Return their summary, and the evidence for ``get status``."""
         formats: dict[str, str] = {}
-        summaries = each(list(self.repositories), partial(self._summarize, run, formats), AT_ONCE)
+        summaries = map_in_threads(list(self.repositories), partial(self._summarize, run, formats), AT_ONCE)
         repositories = tuple(summary.data for summary in summaries)
-        rows: list[Row] = []
+        rows: list[FleetClusterRow] = []
         for summary in summaries:
             rows += summary.clusters
         rows += self._rows_without_backups({row.data.cluster for row in rows}, repositories)
@@ -98,7 +99,7 @@ class Fleet:
             summary = _describe_repository(contents, now)
             clusters = [self.cluster(contents, cluster_name, now) for cluster_name in contents.backups]
         except Exception as failure:  # noqa: BLE001  one repository must not hide the others
-            return _describe_repository(replace(contents, unread=known(failure).message), now)
+            return _describe_repository(replace(contents, unread=as_hasteward_error(failure).message), now)
         return summary._replace(clusters=clusters)
 
     def shows(self, cluster: ClusterData | ClusterRef) -> bool:
@@ -107,7 +108,7 @@ class Fleet:
         """
         return self.engine in {"", cluster.engine} and self.namespace in {"", cluster.namespace}
 
-    def cluster(self, contents: RepositoryContents, name: str, now: datetime) -> Row:
+    def cluster(self, contents: RepositoryContents, name: str, now: datetime) -> FleetClusterRow:
         """Assess the backups that a repository holds of the cluster ``ENGINE/NAMESPACE/NAME``."""
         backups = contents.backups[name]
         tags = backups[0].snapshot.tags
@@ -115,18 +116,18 @@ class Fleet:
         ref = _cluster_ref(cluster)
         naming = contents.naming(ref, self.tables.get(cluster, "")) if ref else rules.Naming(contents.name)
         retired = contents.retired.get(name, {})
-        assessments = rules.judge(
+        assessments = rules.assess_backups(
             backups, retired, now, self.max_age, naming=naming, copied_every=self.copied_every
         )
         data = self._describe_cluster(cluster, contents.name, backups, assessments, now)
-        return Row(data, Evidence(ref or contents.name, tuple(_facts_of_all_series(assessments))))
+        return FleetClusterRow(data, Evidence(ref or contents.name, tuple(_facts_of_all_series(assessments))))
 
     def _describe_cluster(
         self,
         cluster: ClusterData,
         repository: str,
         backups: Sequence[SnapshotEntry],
-        assessments: Sequence[rules.Judgement],
+        assessments: Sequence[rules.SeriesAssessment],
         now: datetime,
     ) -> FleetClusterData:
         """Return a cluster's row: the state of its worst series, and the figures of its last good backup."""
@@ -165,7 +166,7 @@ class Fleet:
 
     def _rows_without_backups(
         self, backed_up: set[ClusterData], repositories: Sequence[FleetRepositoryData]
-    ) -> Iterator[Row]:
+    ) -> Iterator[FleetClusterRow]:
         """Yield a row for each expected cluster of which no backup was found.
 
         If a repository is unreadable, the backups may be there, so the state is unknown rather than missing.
@@ -194,7 +195,7 @@ class Fleet:
                 flags = f"-c {shlex.quote(table)}" if table or not ref else ref.flags
                 fact = Scheduled("backup", "", last=None, due=None, next=f"hasteward backup {flags}", why=why)
             data = FleetClusterData(cluster, repository="", table=table, state=state, reason=why)
-            yield Row(data, Evidence(ref or "", (fact,)))
+            yield FleetClusterRow(data, Evidence(ref or "", (fact,)))
 
 
 def _cluster_ref(cluster: ClusterData) -> ClusterRef | None:
@@ -205,7 +206,7 @@ def _cluster_ref(cluster: ClusterData) -> ClusterRef | None:
         return None
 
 
-def _facts_of_all_series(assessments: Sequence[rules.Judgement]) -> Iterator[Fact]:
+def _facts_of_all_series(assessments: Sequence[rules.SeriesAssessment]) -> Iterator[Fact]:
     """Yield the facts of a cluster's series. If there are several, each schedule is named by its series."""
     for assessment in assessments:
         for fact in assessment.facts:
@@ -217,10 +218,10 @@ def _facts_of_all_series(assessments: Sequence[rules.Judgement]) -> Iterator[Fac
 
 def _is_good(entry: SnapshotEntry, now: datetime) -> bool:
     """Return whether a backup has a plausible date, and no check or restore test has found a fault in it."""
-    return rules.is_dated(entry, now) and not entry.damaged and not rules.differs(entry)
+    return rules.has_plausible_date(entry, now) and not entry.damaged and not rules.differs(entry)
 
 
-def _worst_first(row: Row) -> tuple[int, str, str, str]:
+def _worst_first(row: FleetClusterRow) -> tuple[int, str, str, str]:
     """Return the sort key that orders clusters by their state, the worst first, and then by name."""
     cluster = row.data.cluster
     return BackupState(row.data.state).rank, cluster.namespace, cluster.name, cluster.engine

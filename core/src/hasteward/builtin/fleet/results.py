@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.fleet.rules import BackupState
 from hasteward.domain.errors import ExitCode
 

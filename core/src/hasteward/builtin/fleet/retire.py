@@ -8,16 +8,16 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import ClassVar
 
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.contents import by_cluster
-from hasteward.cli.clusters import clusters_of_plugins
+from hasteward.cli.inference.clusters import clusters_of_plugins
 from hasteward.config.file import ConfigFile
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Step
-from hasteward.domain.snapshot import (
+from hasteward.domain.snapshots.listing import (
     Snapshot,
     SnapshotEntry,
     SnapshotFilter,
@@ -121,9 +121,9 @@ class RetireRequest:
 
         Normally that is every active selection. With `late`, if any is on time, only the late ones end.
         """
-        dated = [entry for entry in backups if rules.is_dated(entry, now)]
+        dated = [entry for entry in backups if rules.has_plausible_date(entry, now)]
         ending = rules.unretired(dated, retired)
-        assessments = rules.judge(backups, retired, now, max_age="")
+        assessments = rules.assess_backups(backups, retired, now, max_age="")
         states = {assessment.state for assessment in assessments}
         if self.late and rules.BackupState.ON_TIME in states:
             ending = [

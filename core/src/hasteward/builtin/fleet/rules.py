@@ -15,17 +15,17 @@ from enum import StrEnum
 from zoneinfo import ZoneInfo
 
 from hasteward.domain import zone
+from hasteward.domain.backups.history import by_cluster, by_series, current_gaps, open_gaps
+from hasteward.domain.backups.retention_policy import subtract_duration
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.gaps import BackupGap
-from hasteward.domain.history import by_cluster, by_series, current_gaps, open_gaps
-from hasteward.domain.retention_policy import before
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
-from hasteward.domain.tags import tag_text
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.tags import tag_text
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.scheduling.attention import DAMAGED, DIFFERS, Reason, attention_reasons
 from hasteward.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.verdict import DAMAGED, DIFFERS, Reason, verdict
 
 #: how many recent backups are used to estimate how long a backup waits for others
 _WAIT_SAMPLES = 5
@@ -82,7 +82,7 @@ _UNNAMED = Naming()
 
 
 @dataclass(frozen=True, slots=True)
-class Judgement:
+class SeriesAssessment:
     """The state of a series of backups, with the `facts` from which it follows.
 
     `series` is empty if the cluster has no usable series. `due` is the time of the next backup.
@@ -118,7 +118,7 @@ def retirements(snapshots: Iterable[Snapshot]) -> dict[str, dict[str, datetime]]
     return retired
 
 
-def is_dated(entry: SnapshotEntry, now: datetime) -> bool:
+def has_plausible_date(entry: SnapshotEntry, now: datetime) -> bool:
     """Return whether the backup's time is plausible, that is, not far in the future.
 
     A backup from a clock that ran ahead must not hide that the backups have stopped.
@@ -139,7 +139,7 @@ def unretired(backups: Iterable[SnapshotEntry], retired: Mapping[str, datetime])
     ]
 
 
-def judge(
+def assess_backups(
     backups: Sequence[SnapshotEntry],
     retired: Mapping[str, datetime],
     now: datetime,
@@ -147,7 +147,7 @@ def judge(
     *,
     naming: Naming = _UNNAMED,
     copied_every: timedelta = WEEKLY,
-) -> list[Judgement]:
+) -> list[SeriesAssessment]:
     """Assess each active series of a cluster, and return the worst first.
 
     `backups` are newest first. `max_age`, such as ``26h``, applies where no schedule is recorded.
@@ -155,20 +155,20 @@ def judge(
     """
     command = f"hasteward get backups {naming.flags}"
     no_backup = Scheduled("backup", naming.repository, last=None, due=None, next=command)
-    dated = [entry for entry in backups if is_dated(entry, now)]
+    dated = [entry for entry in backups if has_plausible_date(entry, now)]
     if not dated:
         return [_assess_future_backups(backups, naming.repository, command)]
     current = unretired(dated, retired)
     if not current:
-        return [Judgement(BackupState.RETIRED)]
+        return [SeriesAssessment(BackupState.RETIRED)]
     all_series = by_series([entry for entry in current if entry.proven])
     if not all_series:
         unproven = replace(no_backup, why="none of its snapshots is proven")
-        return [_conclude(Judgement(BackupState.UNKNOWN), [unproven], now)]
+        return [_conclude(SeriesAssessment(BackupState.UNKNOWN), [unproven], now)]
 
     hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
     open_gap_ids = {gap.id for gap in open_gaps(current)}
-    assessments: list[Judgement] = []
+    assessments: list[SeriesAssessment] = []
     for series in _active_series(all_series, current):
         last_backup = replace(no_backup, last=series[0].snapshot.time, hint=hint)
         expected = _expect_next_backup(series, last_backup, now, max_age, copied_every)
@@ -178,11 +178,11 @@ def judge(
             for unscheduled in _series_of_unscheduled_jobs(all_series):
                 gaps += current_gaps(unscheduled)
         gaps = [gap for gap in gaps if gap.id in open_gap_ids]
-        assessments.append(_conclude(expected, soundness(series, naming, gaps), now))
+        assessments.append(_conclude(expected, integrity_facts(series, naming, gaps), now))
     return sorted(assessments, key=lambda assessment: (assessment.state.rank, not assessment.reason))
 
 
-def _assess_future_backups(backups: Series, repository: str, next_command: str) -> Judgement:
+def _assess_future_backups(backups: Series, repository: str, next_command: str) -> SeriesAssessment:
     """Assess a cluster whose backups are all dated in the future. Only a scheduled one needs attention."""
     why = "its backups are dated in the future"
     wrong_clock = Obstacle(
@@ -195,7 +195,7 @@ def _assess_future_backups(backups: Series, repository: str, next_command: str) 
         unread=True,
     )
     facts = (wrong_clock,) if _scheduled_backups(backups) else ()
-    return Judgement(BackupState.UNKNOWN, why, facts=facts)
+    return SeriesAssessment(BackupState.UNKNOWN, why, facts=facts)
 
 
 def _active_series(all_series: Sequence[Series], backups: Sequence[SnapshotEntry]) -> Sequence[Series]:
@@ -210,11 +210,11 @@ def _active_series(all_series: Sequence[Series], backups: Sequence[SnapshotEntry
 
 def newest_series(backups: Sequence[SnapshotEntry], selection: str, now: datetime) -> Series:
     """Return the most recently continued series with this `selection` tag, or () if there is none."""
-    all_series = by_series([entry for entry in backups if entry.proven and is_dated(entry, now)])
+    all_series = by_series([entry for entry in backups if entry.proven and has_plausible_date(entry, now)])
     return next((series for series in all_series if series[0].snapshot.tags.selection == selection), ())
 
 
-def soundness(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iterator[Fact]:
+def integrity_facts(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iterator[Fact]:
     """Yield the gaps of a series, and the damage that a check or a restore test has found in it.
 
     A failed restore test counts until a later backup is tested, because later backups probably differ too.
@@ -232,10 +232,10 @@ def soundness(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iter
         )
 
 
-def _conclude(assessment: Judgement, more_facts: Iterable[Fact], now: datetime) -> Judgement:
+def _conclude(assessment: SeriesAssessment, more_facts: Iterable[Fact], now: datetime) -> SeriesAssessment:
     """Add facts to a provisional assessment, and give it the state of the worst reason, if there is any."""
     facts = (*assessment.facts, *more_facts)
-    reasons = verdict(facts, now)
+    reasons = attention_reasons(facts, now)
     if not reasons:
         return replace(assessment, facts=facts)
 
@@ -289,7 +289,7 @@ def _job_identity(snapshot: Snapshot) -> str:
 
 def _expect_next_backup(
     series: Series, last_backup: Scheduled, now: datetime, max_age: str, copied_every: timedelta
-) -> Judgement:
+) -> SeriesAssessment:
     """Return a provisional assessment: when the next backup is due, and the state until it is late.
 
     The due time comes from the recorded schedule, or else from `max_age`. Copies of scheduled backups are due
@@ -301,23 +301,23 @@ def _expect_next_backup(
     if timetable and not scheduled[0].copied:
         due = timetable.next(newest.time)
         fact = replace(last_backup, due=due, patience=PATIENCE + _usual_delay(scheduled, timetable))
-        return Judgement(
+        return SeriesAssessment(
             BackupState.ON_TIME, series=series, schedule=timetable.schedule.text, due=due, facts=(fact,)
         )
     if newest.copied:
         last_backup = replace(last_backup, command="copy")
     if max_age:
-        allowed_age = now - before(now, max_age)
+        allowed_age = now - subtract_duration(now, max_age)
         why = f"the last backup is older than {max_age}"
         fact = replace(last_backup, due=newest.time + allowed_age, patience=timedelta.resolution, why=why)
-        return Judgement(BackupState.ON_TIME, series=series, facts=(fact,))
+        return SeriesAssessment(BackupState.ON_TIME, series=series, facts=(fact,))
     why_unknown = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
     if not timetable:
-        return Judgement(BackupState.UNKNOWN, why_unknown, series)
+        return SeriesAssessment(BackupState.UNKNOWN, why_unknown, series)
     why = f"the newest copy is of {newest.time:%Y-%m-%d}; if copies are that rare, give --max-age"
     due = timetable.next(newest.time) + copied_every
     fact = replace(last_backup, due=due, patience=timedelta(days=1), why=why)
-    return Judgement(BackupState.UNKNOWN, why_unknown, series, facts=(fact,))
+    return SeriesAssessment(BackupState.UNKNOWN, why_unknown, series, facts=(fact,))
 
 
 def _usual_delay(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:

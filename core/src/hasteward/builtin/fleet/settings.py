@@ -9,18 +9,18 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
-from hasteward.app.results import ClusterData
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.fleet.contents import repository_name
 from hasteward.builtin.fleet.request import Fleet
 from hasteward.builtin.fleet.rules import WEEKLY
-from hasteward.builtin.repositories.command import configured
-from hasteward.cli.clusters import cluster_inputs, cluster_tables
+from hasteward.builtin.repositories.command import configured_repositories
+from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables
 from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.tables import Table, tables
+from hasteward.domain.backups.retention_policy import SPAN
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.retention_policy import SPAN
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.schedule import UTC_ZONE, Schedule
 
@@ -36,7 +36,7 @@ def fleet_of(inputs: Inputs) -> Fleet:
     """
     settings = inputs.settings
     is_one_repository = _names_one_repository(settings)
-    requests = [("", inputs.repository())] if is_one_repository else configured(inputs)
+    requests = [("", inputs.repository())] if is_one_repository else configured_repositories(inputs)
     fleet = repositories_of(inputs, requests)
     if not fleet.repositories:
         raise InvalidInput(
@@ -81,7 +81,7 @@ def chosen_repositories(inputs: Inputs) -> dict[str, RepositoryRequest | Hastewa
     """Return the repository that ``--backups-path`` names, or else all configured repositories, by name."""
     if _names_one_repository(inputs.settings) or inputs.settings.resolved("backups_path").by_flag:
         return _by_name(inputs, [("", inputs.repository())])
-    return _by_name(inputs, list(configured(inputs)))
+    return _by_name(inputs, list(configured_repositories(inputs)))
 
 
 def stall_seconds(inputs: Inputs) -> float:

@@ -14,10 +14,10 @@ from hasteward.builtin.fleet.rules import BackupState
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import age, moment, table
 from hasteward.domain.units import counted, size
-from hasteward.scheduling.verdict import GAP
+from hasteward.scheduling.attention import GAP
 
 if TYPE_CHECKING:
-    from hasteward.app.results import ClusterData
+    from hasteward.app.output.results import ClusterData
     from hasteward.cli.paint import Paint
 
 _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")

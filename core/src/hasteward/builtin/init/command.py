@@ -27,10 +27,10 @@ IF_MISSING = per_run(
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.init.anew import InitAnew
+    from hasteward.builtin.init.replacement import ReplaceRepository
     from hasteward.builtin.init.request import InitRequest
     from hasteward.builtin.init.text import init
-    from hasteward.cli.repositories import named_repository
+    from hasteward.cli.inference.repositories import named_repository
 
     name = inputs.settings.text("from")
     like = named_repository(inputs, name) if name else None
@@ -43,7 +43,7 @@ def _work(inputs: Inputs) -> Work:
     # A deployment runs --if-missing at every sync; only a person may replace a repository.
     is_deliberate = request.force or not request.if_missing
     if request.repository.expected_ids and is_deliberate:
-        return Work(InitAnew(request), init)
+        return Work(ReplaceRepository(request), init)
     return Work(request, init)
 
 

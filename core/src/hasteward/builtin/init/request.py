@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.restic.location import command_for
-from hasteward.app.document import Result
-from hasteward.app.lines import plan_data
-from hasteward.app.protection import store_protections
-from hasteward.app.results import PlanData
-from hasteward.builtin.init.once import DECLARED, CreationRecord
+from hasteward.app.output.document import Result
+from hasteward.app.output.event_lines import plan_data
+from hasteward.app.output.results import PlanData
+from hasteward.app.storage.protection import store_protections
+from hasteward.builtin.init.creation_record import KUBERNETES_PREFIX, CreationRecord
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ class InitRequest:
         repository = run.repository(self.repository)
         if not self.force:
             self._require_not_lost(run, repository)
-            if self.if_missing and self.repository.name.startswith(DECLARED):
+            if self.if_missing and self.repository.name.startswith(KUBERNETES_PREFIX):
                 return self._create_once(run, repository, like)
         return self._create(run, repository, like)
 

@@ -13,7 +13,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.install_restic.request import InstalledResticData
-    from hasteward.builtin.install_restic.sources import Source
+    from hasteward.builtin.install_restic.sources import ResticSource
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
 
@@ -33,7 +33,7 @@ SELF_UPDATE = per_run(
 )
 
 
-def _source(inputs: Inputs) -> Source:
+def _source(inputs: Inputs) -> ResticSource:
     """Return where to get restic: from ``--from``, the distribution's archive, or restic's self-update."""
     from hasteward.builtin.install_restic import sources
 
@@ -42,7 +42,9 @@ def _source(inputs: Inputs) -> Source:
     self_update = inputs.settings.flag("self_update")
     if not location and not digest:
         return (
-            sources.Archive() if sources.has_archive() and not self_update else sources.SelfUpdate.on_path()
+            sources.DistributionPackage()
+            if sources.has_archive() and not self_update
+            else sources.SelfUpdate.on_path()
         )
     if self_update:
         raise InvalidInput("--self-update takes no --from and no --sha256", code="setting.conflict")
@@ -52,11 +54,11 @@ def _source(inputs: Inputs) -> Source:
             hint="take it from the file SHA256SUMS of restic's release",
             code="setting.invalid",
         )
-    return sources.Checked(location, digest)
+    return sources.ChecksummedFile(location, digest)
 
 
 def _text(data: InstalledResticData, paint: Paint) -> Iterable[str]:
-    from hasteward.cli.human import dry_run
+    from hasteward.cli.common_text import dry_run
 
     if data.dry_run:
         yield from dry_run(data.plan, paint)

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.files import publish, sync
 from hasteward.adapters.restic.program import find_program, own_path
-from hasteward.app.document import Result
-from hasteward.app.lines import plan_data
-from hasteward.app.results import PlanData
-from hasteward.builtin.install_restic.sources import BY_HAND, Source
+from hasteward.app.output.document import Result
+from hasteward.app.output.event_lines import plan_data
+from hasteward.app.output.results import PlanData
+from hasteward.builtin.install_restic.sources import BY_HAND, ResticSource
 from hasteward.domain.errors import DependencyError, InvalidInput, RunFailed
 from hasteward.domain.plan import Plan, Reversal, Step
 
@@ -35,7 +35,7 @@ class InstallResticRequest:
     """Install the restic of `source` in hasteward's data folder."""
 
     command: ClassVar[str] = "install-restic"
-    source: Source
+    source: ResticSource
 
     def perform(self, run: Execution) -> InstalledResticData:
         """Install restic. A run that fails or is killed leaves the earlier restic in use."""

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from hasteward.adapters.programs import run_program
 from hasteward.domain.errors import DependencyError, InvalidInput, Unproven
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 
 BY_HAND = "give a file of restic's releases, 0.17 or newer and not 0.18.0, with --from and --sha256"
 _TIMEOUT_SECONDS = 900
@@ -30,7 +30,7 @@ def has_archive() -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Archive:
+class DistributionPackage:
     """The package in the development release of this distribution."""
 
     def __str__(self) -> str:
@@ -76,7 +76,7 @@ class SelfUpdate:
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
+class ChecksummedFile:
     """A file or an http(s) URL, with its SHA-256."""
 
     place: str
@@ -135,7 +135,7 @@ class Checked:
             ) from None
 
 
-Source = Archive | SelfUpdate | Checked
+ResticSource = DistributionPackage | SelfUpdate | ChecksummedFile
 
 
 def _run_download(file: Path, argv: list[str], description: str, hint: str) -> Path:

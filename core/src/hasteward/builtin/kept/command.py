@@ -52,7 +52,7 @@ def _get_kept_work(inputs: Inputs) -> Work:
 def _discard_work(inputs: Inputs) -> Work:
     from hasteward.builtin.kept.request import DiscardRequest
     from hasteward.builtin.kept.text import discarded
-    from hasteward.domain.kept import Unwanted
+    from hasteward.domain.restore.kept_data import Unwanted
 
     settings = inputs.settings
     # an empty name, as from an unset variable, must not mean everything

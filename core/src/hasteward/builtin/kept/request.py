@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.document import Result
-from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, ErrorData, PlanData
+from hasteward.app import permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.kept import KeptData, KeptKind, Unwanted, still_in_use
-from hasteward.pipelines.kept import discard_unused, list_kept
+from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted, still_in_use
+from hasteward.pipelines.discard.run import discard_unused, list_kept
 from hasteward.ports.request import ClusterRequest
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ class KeptRequest:
         cluster = self.cluster.cluster
         context = run.context(self.cluster)
         if context.via is None:
-            rights.connect(context.kubernetes, cluster.namespace)
+            permissions.connect(context.kubernetes, cluster.namespace)
         return KeptListData(
             ClusterData.of(cluster), _rows(list_kept(engine, context, cluster), run.clock.now())
         )
@@ -114,7 +114,7 @@ class DiscardRequest:
         """Remove the selected kept data. Raises Refused unless the plan is confirmed."""
         engine = run.engine(self.cluster)
         cluster = self.cluster.cluster
-        rights.require(run, self.cluster, engine, Capability.RESTORE)
+        permissions.require(run, self.cluster, engine, Capability.RESTORE)
         result = discard_unused(engine, run.context(self.cluster), cluster, self.unwanted, force=self.force)
         skipped = tuple(SkippedRow(name, reason) for name, reason in result.skipped.items())
         return DiscardData(

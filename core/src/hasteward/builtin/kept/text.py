@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.human import dry_run
+from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import age, table
-from hasteward.domain.kept import KeptKind
+from hasteward.domain.restore.kept_data import KeptKind
 from hasteward.domain.units import size
 
 if TYPE_CHECKING:

@@ -43,7 +43,7 @@ NEW = (
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     if data.added is None:
-        from hasteward.cli.human import dry_run
+        from hasteward.cli.common_text import dry_run
 
         yield from dry_run(data.plan, paint)
         return

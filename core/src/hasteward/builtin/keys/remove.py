@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     if data.dry_run:
-        from hasteward.cli.human import dry_run
+        from hasteward.cli.common_text import dry_run
 
         yield from dry_run(data.plan, paint)
         return

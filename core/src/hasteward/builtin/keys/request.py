@@ -9,17 +9,17 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
-from hasteward.app.lines import plan_data
-from hasteward.app.opening import Opening
-from hasteward.app.results import PlanData
+from hasteward.app.output.document import Result
+from hasteward.app.output.event_lines import plan_data
+from hasteward.app.output.results import PlanData
+from hasteward.app.storage.open_request import Opening
 from hasteward.app.world import is_out_of_reach
-from hasteward.builtin.keys.on_claim import KeysOnClaim
+from hasteward.builtin.keys.pvc_keys import PvcKeyRing
 from hasteward.builtin.keys.rotation import opened_by, rotate
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 from hasteward.ports.keys import Key, KeyRing, PasswordPlace
 from hasteward.ports.request import (
     Access,
@@ -268,7 +268,7 @@ def _open_key_ring(run: Execution, repository: RepositoryRequest) -> tuple[KeyRi
     from hasteward.builtin.keys.restic import ResticKeys
 
     if is_out_of_reach(repository):
-        keys = KeysOnClaim(run, repository)
+        keys = PvcKeyRing(run, repository)
         return keys, keys.password()
     launcher = run.launcher(repository)
     return ResticKeys(launcher), launcher.password.reveal()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     if data.added is None:
-        from hasteward.cli.human import dry_run
+        from hasteward.cli.common_text import dry_run
 
         yield from dry_run(data.plan, paint)
         return
@@ -29,7 +29,7 @@ def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
 
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.keys.request import KeyRotateRequest
-    from hasteward.builtin.keys.sharing import sharing_password
+    from hasteward.builtin.keys.shared_passwords import sharing_password
 
     repository = inputs.repository()
     sharing = tuple(sharing_password(inputs, repository.password))

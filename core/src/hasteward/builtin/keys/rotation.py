@@ -15,14 +15,14 @@ from hasteward.ports.keys import Key, KeyRing, PasswordPlace
 
 
 @dataclass(frozen=True, slots=True)
-class Rotated:
+class RotationResult:
     """The new key, and the keys that were removed."""
 
     key: Key
     removed: tuple[Key, ...]
 
 
-def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> Rotated:
+def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> RotationResult:
     """Replace the password in `place`, or finish a rotation that was interrupted before its last step.
 
     The old key is removed only after the new password was read back and has opened the repository, so the
@@ -37,7 +37,7 @@ def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> 
         tell(f"an earlier run has replaced the password in {place.name}; removing the old key")
         for key in leftovers:
             keys.remove(old, key)
-        return Rotated(current, leftovers)
+        return RotationResult(current, leftovers)
     new = place.following()
     if opened_by(keys, new) is None:
         keys.add(old, new)
@@ -51,7 +51,7 @@ def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> 
             code="key.not_stored",
         )
     tell(f"the new password is in {place.name}")
-    return Rotated(stored, _remove_old_keys(keys, new, old))
+    return RotationResult(stored, _remove_old_keys(keys, new, old))
 
 
 def _remove_old_keys(keys: KeyRing, new: str, old: str) -> tuple[Key, ...]:

@@ -16,7 +16,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.domain.snapshot import SnapshotFilter
+    from hasteward.domain.snapshots.listing import SnapshotFilter
 
 _LISTING_SETTINGS = (
     per_run("recursive", Kind.BOOLEAN, "List all levels below it.", short="-R"),
@@ -33,8 +33,8 @@ def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
     """
     from hasteward.domain.capability import Capability
     from hasteward.domain.cluster import ClusterRef
-    from hasteward.domain.snapshot import SnapshotFilter, SnapshotType
-    from hasteward.pipelines.dump_choice import wanted_snapshot
+    from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
+    from hasteward.pipelines.snapshots.dump_choice import dump_filter
 
     engine_name, namespace, cluster = (
         inputs.settings.text(setting.name) for setting in (ENGINE, NAMESPACE, NAME)
@@ -45,7 +45,7 @@ def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
     if engine and namespace and cluster:
         with contextlib.suppress(InvalidInput):  # the options leave the kind of data open
             layout = engine.layout(inputs.settings.options())
-            wanted = wanted_snapshot(layout, ClusterRef(engine_name, namespace, cluster), None)
+            wanted = dump_filter(layout, ClusterRef(engine_name, namespace, cluster), None)
     return replace(wanted, selected=inputs.selection())
 
 

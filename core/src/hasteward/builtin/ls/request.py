@@ -10,18 +10,24 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData
+from hasteward.domain.backups.contents import Contents, Item
 from hasteward.domain.capability import Capability
-from hasteward.domain.contents import Contents, Item
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType, entries, newest_proven
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find, require_one_cluster
-from hasteward.pipelines.dump_choice import is_capture
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.owner import succession
-from hasteward.pipelines.sections import StoredSections, StoredTree
+from hasteward.domain.snapshots.listing import (
+    SnapshotEntry,
+    SnapshotFilter,
+    SnapshotType,
+    entries,
+    newest_proven,
+)
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, find_snapshot, require_one_cluster
+from hasteward.pipelines.snapshots.dump_choice import is_capture
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.ownership import describe_succession
+from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.context import Tuning
 from hasteward.ports.request import RepositoryRequest
 
@@ -135,7 +141,7 @@ class LsRequest:
         emit = run.recorder.emit
         listed = entries(repository.snapshots(), now)
         if self.snapshot not in {LATEST, LATEST_VERIFIED}:
-            return find(
+            return find_snapshot(
                 repository, self.snapshot, replace(wanted, type="", path=""), tell=emit, listed=listed
             )
         require_one_cluster(listed, wanted)
@@ -145,11 +151,11 @@ class LsRequest:
             wanted = replace(wanted, excluded=newest.snapshot.excluded, selected=selection)
         engine = run.plugins.engines.get(wanted.engine)
         selections = engine.info.selections if engine else None
-        entry = find(
+        entry = find_snapshot(
             repository, self.snapshot, wanted, selections=selections, tell=emit, now=now, listed=listed
         )
         if entry.predecessor:
-            run.warn("snapshot.successor", succession(entry.snapshot, entry.predecessor))
+            run.warn("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
         return entry
 
     def _contents(

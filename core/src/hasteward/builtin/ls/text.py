@@ -12,7 +12,7 @@ from hasteward.kit.quoting import shell_word
 if TYPE_CHECKING:
     from hasteward.builtin.ls.request import LsData, LsRequest
     from hasteward.cli.paint import Paint
-    from hasteward.domain.contents import Item
+    from hasteward.domain.backups.contents import Item
 
 _SIZE_OF = {"dump": " in the backup", "disk": " on disk"}
 _OFFERS = {"as": "--as NAME restores it under another name.", "into": "--into DIR restores it elsewhere."}

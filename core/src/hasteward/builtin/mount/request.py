@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.app.world import require_in_reach
 from hasteward.domain.events import PhaseStarted
 from hasteward.ports.request import RepositoryRequest

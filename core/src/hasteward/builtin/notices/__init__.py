@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared.around import HOOK_TIMEOUT
+from hasteward.cli.shared.hooks import HOOK_TIMEOUT
 from hasteward.config.setting import Setting, setting_of
 from hasteward.domain.option import Kind, OptionSpec, Value
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
@@ -84,14 +84,14 @@ def commands() -> tuple[CommandSpec, ...]:
 @hookimpl
 def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mapping[str, ObserverSpec]:
     """Return the observers that the user has configured, by name."""
-    from hasteward.builtin.notices.configured import configured
+    from hasteward.builtin.notices.observer_setup import configured_observers
 
-    return dict(configured(options, log))
+    return dict(configured_observers(options, log))
 
 
 @hookimpl
 def remind(inputs: Inputs, standing: Collection[str], parts: Sequence[RunPart]) -> None:
     """Send the messages that are due."""
-    from hasteward.builtin.notices.configured import send_due
+    from hasteward.builtin.notices.observer_setup import send_due
 
     send_due(inputs, standing, parts)

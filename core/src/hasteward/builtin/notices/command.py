@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.builtin.notices import setting
 from hasteward.cli.command import Command, Work
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
@@ -35,7 +35,7 @@ class NotifyRequest:
 
     def perform(self, run: Execution) -> NotifyData:
         """Send the test message to every URL. Raises RunFailed afterwards if any URL has failed."""
-        from hasteward.app.news import Message, scheme, send
+        from hasteward.app.observing.notifications import Message, scheme, send
         from hasteward.builtin.notices.messages import origin
 
         body = "You will get a message here when a run fails, and when it is well again."
@@ -59,7 +59,7 @@ def _text(data: NotifyData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.app.news import checked_urls
+    from hasteward.app.observing.notifications import checked_urls
 
     urls = checked_urls(inputs.settings.items("notify"), "notify (HASTEWARD_NOTIFY)")
     if not urls:

@@ -6,11 +6,11 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from hasteward.adapters.ping import ping, post
-from hasteward.builtin.notices.memory import remembered
+from hasteward.builtin.notices.memory import notification_state
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
-from hasteward.scheduling.verdict import FULL
+from hasteward.scheduling.attention import FULL
 
 #: jobs are included, because they make backups
 _PINGED = frozenset({"backup", "run"})
@@ -44,7 +44,7 @@ class Ping(ObserverSpec):
         """
         if run.dry_run:
             return
-        with remembered(self.url, run.started) as memory:
+        with notification_state(self.url, run.started) as memory:
             news = memory.news.after(outcome.parts).sent(run.started)
             memory.news = news
         alarms = [*outcome.parts, *news.alarms((), outcome.standing, run.started)]

@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from hasteward.app.news import News
+from hasteward.app.observing.notifications import NotificationState
 from hasteward.app.state import StateFile
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.run import RunPart
@@ -24,19 +24,19 @@ class NewsMemory:
     such a file. Later runs find it in `receipts`, and do not send the message again.
     """
 
-    news: News
+    news: NotificationState
     receipts: Collection[str] = ()
     receipt: str = ""
 
 
-def receipt_for(news: News, now: datetime) -> str:
+def receipt_for(news: NotificationState, now: datetime) -> str:
     """Return the file suffix that marks a message as sent. It is equal for the same news on the same day."""
     untold = sorted((part.key, part.error) for part in news.untold)
     return f".sent-{zlib.crc32(ascii((now.date(), untold)).encode())}"
 
 
 @contextmanager
-def remembered(url: str, now: datetime) -> Iterator[NewsMemory]:
+def notification_state(url: str, now: datetime) -> Iterator[NewsMemory]:
     """Lock and load the notification state of a URL, and save its changes after the block.
 
     Without a state folder nothing is remembered, so every failure is reported as new.
@@ -69,21 +69,21 @@ def _save(file: StateFile, memory: NewsMemory, old_receipts: Iterable[Path]) -> 
         path.unlink()
 
 
-def _parse_news(stored: dict[str, Any], now: datetime) -> News:
-    """Parse the content of a state file. A missing or damaged state gives an empty `News`.
+def _parse_news(stored: dict[str, Any], now: datetime) -> NotificationState:
+    """Parse the content of a state file. A missing or damaged state gives an empty `NotificationState`.
 
     Earlier releases stored only `told` and `untold`, so a missing time of notification is taken as `now`.
     """
     try:
         times = {key: datetime.fromisoformat(time) for key, time in dict(stored.get("times", {})).items()}
-        return News(
+        return NotificationState(
             dict(stored["told"]),
             tuple(map(_parse_part, stored["untold"])),
             {key: _parse_part(part) for key, part in dict(stored.get("found", {})).items()},
             dict.fromkeys(stored["told"], now) | times,
         )
     except (KeyError, TypeError, ValueError):
-        return News()
+        return NotificationState()
 
 
 def _parse_part(stored: dict[str, Any]) -> RunPart:

@@ -7,8 +7,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.app.news import NO_URL, SENT_IN_PART, scheme, send
-from hasteward.builtin.notices.memory import receipt_for, remembered
+from hasteward.app.observing.notifications import NO_URL, SENT_IN_PART, scheme, send
+from hasteward.builtin.notices.memory import notification_state, receipt_for
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverSpec, hookimpl
@@ -78,7 +78,7 @@ class Messages(ObserverSpec):
         problems = [] if all(map(scheme, self.urls)) else [NO_URL]
         footer = [f"Run: {run_id}"] if run_id else []
         for url in filter(scheme, self.urls):
-            with remembered(url, now) as memory:
+            with notification_state(url, now) as memory:
                 news = memory.news.after(parts)
                 alarms = news.alarms(parts, standing, now)
                 news = news.reminding(alarms, now)

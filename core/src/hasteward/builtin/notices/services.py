@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote
 
-from hasteward.app.news import SENT_IN_PART, Message, scheme
+from hasteward.app.observing.notifications import SENT_IN_PART, Message, scheme
 from hasteward.domain.errors import RunFailed
 
 #: where a chat would read a name or a server's words as a mention of people, or as a link with another text

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.builtin.repositories.request import NamedRepository
     from hasteward.builtin.status.promises import Promises
-    from hasteward.domain.retention_policy import ConfiguredRetention
+    from hasteward.domain.backups.retention_policy import ConfiguredRetention
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.request import Access, ClusterRequest
 
@@ -26,7 +26,7 @@ def restore_guard(run: Execution, cluster: ClusterRequest, owner: str) -> Callab
     """Return the guard that lets the DatabaseRestore `owner` run only once; None without an owner."""
     if not owner:
         return None
-    from hasteward.builtin.operator.objects.once import RestoreObject
+    from hasteward.builtin.operator.restore_lock import RestoreObject
 
     target = RestoreObject(run.kubernetes(cluster.access), run.run.id, cluster.cluster.namespace, owner)
     if not run.dry_run:
@@ -63,7 +63,7 @@ def backup_repositories(run: Execution, access: Access) -> tuple[NamedRepository
 @hookimpl
 def promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
     """Return what the BackupPolicies promise for these clusters."""
-    from hasteward.builtin.operator.policies.broken import promises_of
+    from hasteward.builtin.operator.policies.assessment import promises_of
 
     return promises_of(run, access, clusters)
 

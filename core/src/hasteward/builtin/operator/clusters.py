@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import chain
 
-from hasteward.app.clusters import Search, discovering
+from hasteward.app.clusters import Search, discovering_engines
 from hasteward.app.execution import Execution
 from hasteward.builtin.operator.policies.effective_policy import policy_in_effect
 from hasteward.builtin.operator.policies.kinds import POLICIES
@@ -61,7 +61,7 @@ class Clusters:
         self._run = run
         self._operator_namespace = operator
         self._search = Search(Access(), namespace, options)
-        self._engines = discovering(run)
+        self._engines = discovering_engines(run)
         self._by_engine: dict[str, list[tuple[Engine, FoundCluster]]] = {}
         self._by_namespace: dict[str, dict[ClusterRef, FoundCluster]] | None = None
         self._specs: dict[str, PolicySpec] = {}

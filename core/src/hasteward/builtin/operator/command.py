@@ -6,14 +6,14 @@ import re
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.cli.global_flags import HARMLESS_FLAGS
+from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
 from hasteward.cli.shared.output import METRICS_PORT
 from hasteward.config.setting import Kind, Setting, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.builtin.operator.job_body import JobSettings
+    from hasteward.builtin.operator.runners.job_body import JobSettings
     from hasteward.cli.inputs import Inputs
     from hasteward.config.resolve import Settings
 
@@ -83,11 +83,11 @@ HEALTH_PORT = _integer_setting("health_port", "Port of /healthz and /readyz.", "
 
 def _checked_quantity(settings: Settings, name: str) -> str:
     """Return a setting that is a Kubernetes quantity such as ``2Gi``, or "". Raise InvalidInput otherwise."""
-    from hasteward.domain.quota import amount
+    from hasteward.domain.quota import parse_quantity
 
     text = settings.text(name)
     try:
-        amount(text or 0)
+        parse_quantity(text or 0)
     except ValueError as error:
         raise InvalidInput(f"--{name.replace('_', '-')}: {error}", code="setting.invalid") from None
     return text
@@ -107,8 +107,8 @@ def _parse_metadata(settings: Settings, name: str, value_pattern: str) -> dict[s
 
 def job_settings(settings: Settings, own_namespace: str) -> JobSettings:
     """Return the settings of the Jobs of an operator in `own_namespace`."""
-    from hasteward.builtin.operator.job_body import JobSettings, resources_for
-    from hasteward.builtin.operator.task_records import HistoryLimits
+    from hasteward.builtin.operator.runners.job_body import JobSettings, resources_for
+    from hasteward.builtin.operator.runners.task_records import HistoryLimits
 
     history_limit = settings.integer("job_history") or 0
     return JobSettings(
@@ -172,7 +172,7 @@ COMMAND = Command(
         ExitCode.DEPENDENCY: "the API cannot be reached, or a port is in use",
     },
     notes={"namespace": "Only clusters of this namespace."},
-    data="hasteward.app.results:ServeData",
+    data="hasteward.app.output.results:ServeData",
     examples=("hasteward serve -A", "hasteward serve -n db --inside"),
     ignores=HARMLESS_FLAGS,
 )

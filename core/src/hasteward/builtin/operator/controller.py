@@ -10,19 +10,19 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 
-from hasteward.app.clusters import each
-from hasteward.builtin.operator.announcer import Announcer
-from hasteward.builtin.operator.cache import ObjectKey
-from hasteward.builtin.operator.changes import Changes, Stale
+from hasteward.app.clusters import map_in_threads
 from hasteward.builtin.operator.clusters import Clusters, ManagedCluster
-from hasteward.builtin.operator.ledger import Ledger
-from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.objects.reconciler import ObjectReconciler
 from hasteward.builtin.operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
-from hasteward.builtin.operator.repositories import NO_ROOM, Repositories
-from hasteward.builtin.operator.runner import Runner
-from hasteward.builtin.operator.timetable import Timetable, copy_tasks
-from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.verify.memory import FAILURE
+from hasteward.builtin.operator.publishing.announcer import Announcer
+from hasteward.builtin.operator.runners.protocol import Runner
+from hasteward.builtin.operator.schedules.ledger import Ledger
+from hasteward.builtin.operator.schedules.repository_status import NO_ROOM, Repositories
+from hasteward.builtin.operator.schedules.timetable import Timetable, copy_tasks
+from hasteward.builtin.operator.watch.cache import ObjectKey
+from hasteward.builtin.operator.watch.changes import Changes, Staleness
+from hasteward.builtin.verify.archive_failures import FAILURE
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
@@ -65,7 +65,7 @@ class Controller:
         runner: Runner,
         triages: TriageSchedule,
         repositories: Repositories,
-        objects: Objects,
+        objects: ObjectReconciler,
         announcer: Announcer,
         clock: Clock,
         changes: Changes,
@@ -89,9 +89,9 @@ class Controller:
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         #: since when each cluster is managed
         self._managed_since: dict[ClusterRef, datetime] = {}
-        self._tasks_stale = Stale(clock)
-        self._clusters_stale = Stale(clock)
-        self._policies_stale = Stale(clock)
+        self._tasks_stale = Staleness(clock)
+        self._clusters_stale = Staleness(clock)
+        self._policies_stale = Staleness(clock)
         #: the names of tasks whose objects have changed
         self._changed_tasks: set[str] = set()
         self._is_first_step = True
@@ -244,7 +244,7 @@ class Controller:
                 with contextlib.suppress(HastewardError):
                     self._mark_published(task)
 
-        each(tuple(groups.values()), publish, self._announcer.at_once)
+        map_in_threads(tuple(groups.values()), publish, self._announcer.at_once)
         for task, _ in rows:
             if task in self._published_but_unsaved:
                 self._announcer.write_later(task.name, task.subject, partial(self._mark_published, task))

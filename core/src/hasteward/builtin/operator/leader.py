@@ -22,7 +22,7 @@ DEADLINE_SECONDS = 20
 RENEW_SECONDS = 5
 
 
-class Leader:
+class LeaderElection:
     """Takes part in the election for one replica.
 
     `identity` must be unique. By default, it is the host name and a random number.

@@ -11,15 +11,15 @@ from datetime import date, datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 
-from hasteward.app.document import dumps, stamp
-from hasteward.builtin.operator.policies.promises import LAST
+from hasteward.app.output.document import dumps, stamp
+from hasteward.builtin.operator.policies.records import LAST_SUCCESS_ANNOTATIONS
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
+from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import counted, size
+from hasteward.scheduling.attention import DAMAGED
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
-from hasteward.scheduling.verdict import DAMAGED
 
 #: the annotation with the last backups of a cluster
 RECENT = "recent-backups"
@@ -45,7 +45,7 @@ def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[
 
     The time of the next backup is for users who may not read the BackupPolicy.
     """
-    name = LAST.get(task.kind)
+    name = LAST_SUCCESS_ANNOTATIONS.get(task.kind)
     if name is None or not outcome.is_done:
         return {}
     changes = {name: stamp(outcome.ended.replace(microsecond=0))}
@@ -141,7 +141,7 @@ def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     if task.purpose is Purpose.UNPAUSE:
         kind = "Unpause"
     if outcome.succeeded:
-        return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{command_line}]")
+        return EventText(f"{kind}Succeeded", f"{describe_success(task, outcome)}   [{command_line}]")
     text = with_hint(failure_of(task, outcome).message, outcome.hint)
     return EventText(f"{kind}Failed", f"{text}   [{command_line}]", warning=True)
 
@@ -199,7 +199,7 @@ def _join_items(texts: object) -> str:
     return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
 
 
-def result_of(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for each kind
+def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for each kind
     """Describe in one line what a successful task has done."""
     facts: Mapping[str, object] = outcome.facts
     count = partial(number_in, facts)

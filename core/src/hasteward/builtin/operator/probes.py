@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 
-from hasteward.builtin.operator.cached_client import CachedClient
+from hasteward.builtin.operator.watch.cached_client import CachedClient
 from hasteward.ports.context import Clock
 from hasteward.scheduling.http import Response, Route
 

@@ -12,26 +12,26 @@ from pathlib import Path
 from typing import ClassVar
 
 from hasteward.app.execution import Execution
-from hasteward.app.observed import check_own_observers, options_of
-from hasteward.app.results import ServeData
+from hasteward.app.observing.loader import check_own_observers, options_of
+from hasteward.app.output.results import ServeData
 from hasteward.app.world import World
-from hasteward.builtin.operator.announcer import Announcer
-from hasteward.builtin.operator.cached_client import CachedClient
-from hasteward.builtin.operator.changes import Changes
 from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
-from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.inside import InsideRunner
-from hasteward.builtin.operator.job_body import JobSettings
-from hasteward.builtin.operator.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.leader import Leader
-from hasteward.builtin.operator.messenger import Messenger
-from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.health.triage_pool import TriagePool
+from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.leader import LeaderElection
+from hasteward.builtin.operator.objects.reconciler import ObjectReconciler
 from hasteward.builtin.operator.probes import probes
-from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.triage_pool import TriagePool
-from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.operator.publishing.announcer import Announcer
+from hasteward.builtin.operator.publishing.events import EventWriter
+from hasteward.builtin.operator.publishing.messenger import Messenger
+from hasteward.builtin.operator.runners.job_body import JobSettings
+from hasteward.builtin.operator.runners.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.runners.threads import InsideRunner
+from hasteward.builtin.operator.schedules.repository_status import Repositories
+from hasteward.builtin.operator.task_commands import TaskCommands
+from hasteward.builtin.operator.watch.cached_client import CachedClient
+from hasteward.builtin.operator.watch.changes import Changes
 from hasteward.config.resolve import Origin
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
@@ -108,16 +108,16 @@ class _Operator:
         world = replace(
             run.world, entry_points=lambda: entries, kubernetes=lambda _: self._api, loaded=plugins
         )
-        self._requests = Requests(plugins, request.options, request.namespace, self._plugin_flags())
+        self._requests = TaskCommands(plugins, request.options, request.namespace, self._plugin_flags())
         self._runner = self._create_runner(self._requests, world)
         self._triage_pool = TriagePool(world, request.triages, self._changes.wake.set)
-        self._leader = Leader(self._api, self._clock, namespace=request.jobs.namespace)
+        self._leader = LeaderElection(self._api, self._clock, namespace=request.jobs.namespace)
         self._metrics = Metrics(
             self._clock,
             leading=self._leader.leading,
             silent_for=lambda: self._client.silent_for(self._clock.monotonic()),
         )
-        self._events = Events(self._api, self._clock, self._leader.identity)
+        self._events = EventWriter(self._api, self._clock, self._leader.identity)
         self._messenger = None
         if request.url_dir:
             self._messenger = Messenger(
@@ -207,7 +207,7 @@ class _Operator:
             messenger=self._messenger,
         )
 
-    def _create_runner(self, requests: Requests, world: World) -> InsideRunner | JobRunner:
+    def _create_runner(self, requests: TaskCommands, world: World) -> InsideRunner | JobRunner:
         jobs = self._request.jobs
         if not self._request.inside:
             return JobRunner(self._client, requests, self._complete_from_own_pod(jobs), self._clock)
@@ -253,7 +253,7 @@ class _Operator:
                 repositories=Repositories(
                     self._client, self._api, self._metrics, self._request.jobs.namespace
                 ),
-                objects=Objects(
+                objects=ObjectReconciler(
                     self._client,
                     self._runner,
                     self._announcer,

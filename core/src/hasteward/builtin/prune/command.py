@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.flags import flags
-from hasteward.cli.global_flags import HARMLESS_FLAGS
+from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.setting import Kind, Setting, lasting
+from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import ExitCode, InvalidInput
-from hasteward.domain.retention_policy import Policy
 
 if TYPE_CHECKING:
     from hasteward.app.clusters import Search
-    from hasteward.builtin.prune.configured import ByHand
+    from hasteward.builtin.prune.retention_sources import ByHand
     from hasteward.cli.inputs import Inputs
     from hasteward.config.tables import Table
 
@@ -106,7 +106,7 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
     They come from the prune jobs and BackupPolicies, so that a default removes nothing that these keep.
     """
     from hasteward.app.clusters import Search
-    from hasteward.builtin.prune.configured import ByHand
+    from hasteward.builtin.prune.retention_sources import ByHand
 
     settings = inputs.settings
     unset = [name for name in _KEEP_NAMES if settings.resolved(name).origin in _UNSET]
@@ -142,8 +142,8 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.adapters.restic.location import command_for
     from hasteward.builtin.prune.request import PruneRequest
     from hasteward.builtin.prune.text import prune
+    from hasteward.cli.inference.repositories import RESTIC_VARIABLES
     from hasteward.cli.policy_repository import FROM_POLICY
-    from hasteward.cli.repositories import RESTIC_VARIABLES
 
     settings = inputs.settings
     snapshot_type = settings.text("type")

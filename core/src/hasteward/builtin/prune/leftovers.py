@@ -9,10 +9,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 
-from hasteward.domain.gaps import accepted_ids, stored_gaps
-from hasteward.domain.pins import Pin, in_force
-from hasteward.domain.records import open_records
-from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotType, manifest_path
+from hasteward.domain.snapshots.damage import open_records
+from hasteward.domain.snapshots.gaps import accepted_ids, stored_gaps
+from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotType, manifest_path
+from hasteward.domain.snapshots.pins import Pin, unexpired_pins
 
 
 def leftovers(snapshots: Sequence[Snapshot]) -> set[str]:
@@ -21,7 +21,7 @@ def leftovers(snapshots: Sequence[Snapshot]) -> set[str]:
     These are the manifests and verdicts whose backup is not in `snapshots`, all checks but the last, the
     records of damage that is resolved, and the acceptances of gaps that no backup has.
     """
-    data = [snapshot for snapshot in snapshots if snapshot.tags.type not in BESIDE]
+    data = [snapshot for snapshot in snapshots if snapshot.tags.type not in METADATA_TYPES]
     needed_manifests = {(snapshot.tags.run, manifest_path(snapshot.path)) for snapshot in data}
     trees = {snapshot.tree for snapshot in data}
     ids = _older_checks(snapshots) | _resolved_damage(snapshots)
@@ -56,7 +56,7 @@ def spent_pins(snapshots: Sequence[Snapshot], days: Callable[[Snapshot], int], n
             continue
         # While the backup exists, a prune with a longer period may still need the pin.
         has_backup = any(pin.names(backup) for backup in backups)
-        is_needed = has_backup or in_force([pin], days(backups[0]), now)
+        is_needed = has_backup or unexpired_pins([pin], days(backups[0]), now)
         if pin.is_released(accepted) or not is_needed:
             spent.add(record.id)
     return spent

@@ -11,17 +11,19 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.restic.disk import Disk
 from hasteward.app.clusters import Search
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution, launcher_of
-from hasteward.app.protection import store_protections
-from hasteward.app.report import error_data
-from hasteward.app.results import ErrorData
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ErrorData
+from hasteward.app.storage.protection import store_protections
 from hasteward.builtin.prune import restic
-from hasteward.builtin.prune.choices import choices
-from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.leftovers import leftovers, spent_pins
-from hasteward.builtin.prune.retentions import Key, Retentions, key_of, read_retentions
+from hasteward.builtin.prune.retention_sources import ByHand
+from hasteward.builtin.prune.retentions import ClusterKey, Retentions, key_of, read_retentions
 from hasteward.builtin.prune.rules import PruneDecision, decide, snapshots_of
+from hasteward.builtin.prune.space_hints import ways_to_free_space
+from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
@@ -33,11 +35,16 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
-from hasteward.domain.space import expected_growth, shortage
+from hasteward.domain.snapshots.listing import (
+    RECORD_TYPES,
+    Snapshot,
+    SnapshotEntry,
+    SnapshotFilter,
+    SnapshotType,
+    entries,
+)
 from hasteward.domain.units import counted, some_of
-from hasteward.pipelines.catalog import with_selection
+from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
@@ -217,9 +224,11 @@ class PruneRequest:
         configured = tuple(self.by_hand.configured(run, remaining)) if self.by_hand and remaining else ()
         backups = entries(remaining)
         applied = self._policies_of_pinned(run, backups)
-        return tuple(choices(self.repository, configured, backups, run.clock.now(), applied))
+        return tuple(ways_to_free_space(self.repository, configured, backups, run.clock.now(), applied))
 
-    def _policies_of_pinned(self, run: Execution, backups: Sequence[SnapshotEntry]) -> dict[Key, Policy]:
+    def _policies_of_pinned(
+        self, run: Execution, backups: Sequence[SnapshotEntry]
+    ) -> dict[ClusterKey, Policy]:
         """Return the policy that this prune applies to each of its clusters that has pinned backups."""
         pinned = [entry for entry in backups if entry.pins and self._matching([entry.snapshot])]
         if not pinned:
@@ -333,7 +342,9 @@ class PruneRequest:
         def is_selected(snapshot: Snapshot) -> bool:
             return wanted.matches(snapshot) and engine in {"", snapshot.tags.engine.lower()}
 
-        return [snapshot for snapshot in snapshots if snapshot.tags.type in RECORDS or is_selected(snapshot)]
+        return [
+            snapshot for snapshot in snapshots if snapshot.tags.type in RECORD_TYPES or is_selected(snapshot)
+        ]
 
     def _require_intended(self, run: Execution, clusters: Sequence[str], left_alone: Sequence[str]) -> None:
         """Raise if the prune may not be what the user intended.
@@ -543,7 +554,9 @@ def _with_retention(snapshots: list[Snapshot], retentions: Retentions | None) ->
     if retentions is None:
         return snapshots
     return [
-        snapshot for snapshot in snapshots if snapshot.tags.type in RECORDS or retentions.covers(snapshot)
+        snapshot
+        for snapshot in snapshots
+        if snapshot.tags.type in RECORD_TYPES or retentions.covers(snapshot)
     ]
 
 

@@ -12,8 +12,8 @@ from hasteward.adapters.restic.disk import Disk, disk_of
 from hasteward.adapters.restic.location import command_for
 from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.process import Launcher
+from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import DependencyError, RunFailed
-from hasteward.domain.space import shortage
 from hasteward.domain.units import counted, size
 
 #: the kernel limits the arguments to 2 MiB

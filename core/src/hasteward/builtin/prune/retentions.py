@@ -10,30 +10,30 @@ from functools import cache, partial
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from hasteward.app.clusters import Search, discovering
+from hasteward.app.clusters import Search, discovering_engines
 from hasteward.builtin.prune.rules import PruneDecision, decide
+from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy, widen_policy
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.retention_policy import ConfiguredRetention, Policy, widened
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.discovery import FoundCluster
 
 #: engine, namespace and name of a cluster, as snapshots are tagged
-Key = tuple[str, str, str]
+ClusterKey = tuple[str, str, str]
 #: the retention of a BackupPolicy is unknown unless both plugins are loaded
 POLICY_PLUGINS = ("policies", "operator")
 
 
-def key_of(snapshot: Snapshot) -> Key:
+def key_of(snapshot: Snapshot) -> ClusterKey:
     """Return the key of the cluster to which a snapshot belongs."""
     tags = snapshot.tags
     return tags.engine.lower(), tags.namespace, tags.cluster
 
 
-def cluster_key(cluster: ClusterRef) -> Key:
+def cluster_key(cluster: ClusterRef) -> ClusterKey:
     """Return the key that `key_of` gives for the snapshots of this cluster."""
     return cluster.engine.lower(), cluster.namespace, cluster.name
 
@@ -44,8 +44,8 @@ class Retentions:
     and BackupPolicies that a prune by hand has taken rules from.
     """
 
-    policies: Mapping[Key, Policy]
-    sources: Mapping[Key, tuple[str, ...]] = field(default_factory=dict)
+    policies: Mapping[ClusterKey, Policy]
+    sources: Mapping[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
 
     def covers(self, snapshot: Snapshot) -> bool:
         """Return whether there is a policy for the snapshot's cluster."""
@@ -53,7 +53,7 @@ class Retentions:
 
     def decide(self, backups: Sequence[SnapshotEntry], now: datetime) -> list[PruneDecision]:
         """Decide on the backups of each cluster by its own policy. Return the decisions newest first."""
-        by_cluster: dict[Key, list[SnapshotEntry]] = defaultdict(list)
+        by_cluster: dict[ClusterKey, list[SnapshotEntry]] = defaultdict(list)
         for entry in backups:
             by_cluster[key_of(entry.snapshot)].append(entry)
         decisions = []
@@ -63,7 +63,7 @@ class Retentions:
 
 
 def widened_by(
-    policies: Mapping[Key, Policy],
+    policies: Mapping[ClusterKey, Policy],
     configured: Iterable[ConfiguredRetention],
     rules: Sequence[str],
     now: datetime,
@@ -74,12 +74,12 @@ def widened_by(
     all.
     """
     widest = dict(policies)
-    sources: dict[Key, tuple[str, ...]] = {}
+    sources: dict[ClusterKey, tuple[str, ...]] = {}
     for retention in configured:
         named = {cluster_key(cluster) for cluster in retention.clusters}
         keys = widest.keys() & named if named else set(widest)
         for key in keys:
-            wider = widened(widest[key], retention.policy, rules, now)
+            wider = widen_policy(widest[key], retention.policy, rules, now)
             if wider != widest[key]:
                 widest[key] = wider
                 sources[key] = (*sources.get(key, ()), retention.source)
@@ -111,7 +111,7 @@ def find_clusters(run: Execution, search: Search, consequence: str) -> list[Foun
 
     If only some engines fail, warn of each. `consequence` says in that warning what follows for the prune.
     """
-    engines = discovering(run)
+    engines = discovering_engines(run)
     listed, unread = search.all(run, engines)
     if unread and len(unread) == len(engines):
         _, first_failure = unread[0]

@@ -30,13 +30,13 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from hasteward.domain import zone
-from hasteward.domain.history import needed_for_gaps
-from hasteward.domain.order import SKEW
-from hasteward.domain.pins import in_force
-from hasteward.domain.retention_policy import Policy, before
-from hasteward.domain.series import lineages, series_of
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.backups.history import needed_for_gaps
+from hasteward.domain.backups.retention_policy import Policy, subtract_duration
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
+from hasteward.domain.snapshots.pins import unexpired_pins
+from hasteward.domain.snapshots.series import lineages, series_of
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 #: How long after its date a snapshot may have been written. It is dated at the start of its run, which may
 #: then wait for a confirmation or a member.
@@ -152,7 +152,7 @@ def _pin_reasons(backups: Sequence[SnapshotEntry], days: int, now: datetime) -> 
     """Return the reason to keep each backup that has a pin in force, by snapshot id. Pins last for `days`."""
     reasons = {}
     for entry in backups:
-        if pins := in_force(entry.pins, days, now):
+        if pins := unexpired_pins(entry.pins, days, now):
             pin = max(pins, key=lambda pin: pin.since)
             reasons[entry.snapshot.id] = f"pinned until {pin.until(days):%Y-%m-%d}: {pin.reason}"
     return reasons
@@ -217,7 +217,7 @@ def _misdated_ids(backups: Sequence[Snapshot]) -> set[str]:
     A backup is misdated if it is dated after it was written. It is also misdated if it is dated before a
     backup that existed already, and earlier than a wait of its run can explain.
     """
-    misdated = {backup.id for backup in backups if backup.made and backup.time > backup.made + SKEW}
+    misdated = {backup.id for backup in backups if backup.made and backup.time > backup.made + MAX_CLOCK_SKEW}
     written = [(backup.made, backup) for backup in backups if backup.made and backup.time <= backup.made]
     in_writing_order = sorted(written, key=lambda pair: (pair[0], pair[1].time))
     latest_dates: dict[Hashable, datetime] = {}
@@ -336,7 +336,7 @@ def _always_kept(jobs: Iterable[_BackupJob], min_backups: int) -> dict[str, list
 def _apply_keep_rules(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) -> list[_JobTally]:
     """Return for each job which ``--keep`` rules keep it, counting as restic does. Jobs are newest first."""
     tallies = [_JobTally(job, kept_by=[]) for job in jobs]
-    within_since = before(min(now, jobs[0].best.time), policy.within)
+    within_since = subtract_duration(min(now, jobs[0].best.time), policy.within)
     for index, tally in enumerate(tallies):
         if index < policy.last:
             tally.kept_by.append("last")

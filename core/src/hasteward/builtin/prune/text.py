@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment, table
-from hasteward.domain.pins import DEFAULT_DAYS
+from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.units import counted
 
 if TYPE_CHECKING:

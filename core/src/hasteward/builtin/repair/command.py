@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.triage.command import DEEP, depth_of
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.global_flags import HARMLESS_FLAGS
+from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import CLUSTER, CONFIRM, REPOSITORY, YES
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput

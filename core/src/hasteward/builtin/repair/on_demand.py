@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar, cast
 
-from hasteward.app import rights
+from hasteward.app import permissions
 from hasteward.app.world import Lazy, require_in_reach
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
@@ -49,5 +49,5 @@ class RepairWithRepositoryOnDemand:
         """Look up the repository, and check that it is reachable from here and that the user may dump."""
         request = self.find_repository()
         require_in_reach(request)
-        rights.require(run, self.cluster, run.engine(self.cluster), Capability.DUMP)
+        permissions.require(run, self.cluster, run.engine(self.cluster), Capability.DUMP)
         return run.repository(request)

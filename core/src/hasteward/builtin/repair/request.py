@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app import permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.builtin.repair.wording import repair_sentences, unpause_sentences
-from hasteward.builtin.triage.request import TriageData, data_of
+from hasteward.builtin.triage.request import TriageData, triage_data
 from hasteward.domain import repair as asked
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, Refused
-from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.unpause import unpause
@@ -140,7 +140,7 @@ class RepairRequest:
         if self.repository:
             needed.append(Capability.DUMP)
         # The repository is not opened yet: if it is unreachable, an interrupted repair must still finish.
-        rights.require(run, self.cluster, engine, *needed)
+        permissions.require(run, self.cluster, engine, *needed)
         request = asked.RepairRequest(
             instance=self.instance,
             force=self.force,
@@ -168,7 +168,7 @@ class RepairRequest:
                 "repair.no_repository", f"a repair that saves data first would fail: {self.unset.message}"
             )
         if result.after is not None:
-            result = replace(result, after=advised(engine, context, result.after))
+            result = replace(result, after=with_advice(engine, context, result.after))
         branches = saved_branches(engine, context, self.cluster.cluster, repository, result)
         return RepairData(
             cluster=ClusterData.of(self.cluster.cluster),
@@ -179,8 +179,8 @@ class RepairRequest:
             waiting=result.waiting,
             snapshots=result.snapshots,
             settled=result.settled,
-            before=None if result.before is None else data_of(result.before),
-            after=None if result.after is None else data_of(result.after),
+            before=None if result.before is None else triage_data(result.before),
+            after=None if result.after is None else triage_data(result.after),
             dry_run=result.dry_run,
             plan=run.recorder.plan,
             saved=tuple(SavedData(saved.snapshot, saved.member) for saved in result.saved),
@@ -208,7 +208,7 @@ class UnpauseRequest:
         stay.
         """
         engine = run.engine(self.cluster, Capability.HEAL)
-        rights.require(run, self.cluster, engine, Capability.HEAL)
+        permissions.require(run, self.cluster, engine, Capability.HEAL)
         result = unpause(engine, run.context(self.cluster), self.cluster.cluster)
         return RepairData(
             cluster=ClusterData.of(self.cluster.cluster),

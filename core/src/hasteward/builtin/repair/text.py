@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.repair.wording import NOT_HEALTHY, ONLY_WATCHED
 from hasteward.builtin.triage.text import triage
-from hasteward.cli.human import dry_run
+from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.domain.report import Remediation
 

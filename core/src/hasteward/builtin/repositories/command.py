@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.cli.global_flags import GLOBAL_FLAGS
+from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import ALL_NAMESPACES, NAMESPACE, REPOSITORY, WATCH
 from hasteward.domain.errors import ExitCode, HastewardError
 
@@ -16,12 +16,12 @@ if TYPE_CHECKING:
     from hasteward.ports.request import RepositoryRequest
 
 
-def configured(inputs: Inputs) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
+def configured_repositories(inputs: Inputs) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
     """Yield the repository of the settings, named "", and each repository of the configuration file.
 
     A repository with invalid settings is yielded as its error.
     """
-    from hasteward.cli.repositories import named_repository
+    from hasteward.cli.inference.repositories import named_repository
     from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
 
@@ -44,7 +44,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.repositories.text import repositories
 
     inputs.warn_of_unread_file()
-    request = RepositoriesRequest(tuple(configured(inputs)), inputs.access)
+    request = RepositoriesRequest(tuple(configured_repositories(inputs)), inputs.access)
     return Work(request, partial(repositories, wide=inputs.wide), every=30)
 
 

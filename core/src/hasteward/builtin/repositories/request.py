@@ -9,12 +9,12 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.restic.location import redact_location
-from hasteward.app.clusters import each
-from hasteward.app.document import Result
-from hasteward.app.report import known
+from hasteward.app.clusters import map_in_threads
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import as_hasteward_error
 from hasteward.domain.errors import ExitCode, HastewardError
-from hasteward.domain.records import known_damage
-from hasteward.domain.snapshot import SnapshotType, entries
+from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.listing import SnapshotType, entries
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.ports.request import Access, RepositoryRequest
 
@@ -98,13 +98,15 @@ class RepositoriesRequest:
 
     def perform(self, run: Execution) -> RepositoriesData:
         """List the configured and the plugins' repositories, then others that this machine has used."""
-        from hasteward.adapters.restic.known import place_of
+        from hasteward.adapters.restic.known_repositories import location_key
 
         # Both lists are read at the same time, because the API server may not answer.
-        configured, declared = each((self._list_configured, self._list_declared), lambda read: read(run))
+        configured, declared = map_in_threads(
+            (self._list_configured, self._list_declared), lambda read: read(run)
+        )
         locations = [request.location for request in self._valid_requests]
         locations += [repository.location for repository in declared]
-        listed_places = {place_of(location) for location in locations if location}
+        listed_places = {location_key(location) for location in locations if location}
         used_before = [
             RepositoryData("", place, repository_id, State.KNOWN, "it is not configured")
             for place, repository_id in sorted(run.world.known().items())
@@ -117,7 +119,7 @@ class RepositoriesRequest:
         return [request for _, request in self.repositories if isinstance(request, RepositoryRequest)]
 
     def _list_configured(self, run: Execution) -> list[RepositoryData]:
-        return each(self.repositories, lambda name_and_request: _inspect(run, *name_and_request))
+        return map_in_threads(self.repositories, lambda name_and_request: _inspect(run, *name_and_request))
 
     def _list_declared(self, run: Execution) -> list[RepositoryData]:
         """Return the state of the repositories that plugins declare, unless they are among `repositories`."""
@@ -131,13 +133,13 @@ class RepositoriesRequest:
             try:
                 listed += plugin.call("repositories", run=run, access=self.access) or ()
             except Exception as failure:  # noqa: BLE001  it must not hide the other repositories
-                error = known(failure)
+                error = as_hasteward_error(failure)
                 # without a Kubernetes cluster, this is normal
                 if not error.code.startswith("kubeconfig."):
                     run.warn("repositories.unlisted", error.message)
         configured = {request.name for request in self._valid_requests}
         others = [named for named in listed if named.name not in configured]
-        return each(others, lambda named: named.state or _inspect_named(run, named))
+        return map_in_threads(others, lambda named: named.state or _inspect_named(run, named))
 
 
 def _inspect_named(run: Execution, named: NamedRepository) -> RepositoryData:
@@ -147,7 +149,7 @@ def _inspect_named(run: Execution, named: NamedRepository) -> RepositoryData:
     except ApiForbidden as error:
         return RepositoryData(named.name, redact_location(named.location), "", State.KNOWN, error.message)
     except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
-        return _inspect(run, named.name, known(failure))
+        return _inspect(run, named.name, as_hasteward_error(failure))
 
 
 def _inspect(run: Execution, name: str, request: RepositoryRequest | HastewardError) -> RepositoryData:
@@ -158,7 +160,7 @@ def _inspect(run: Execution, name: str, request: RepositoryRequest | HastewardEr
         data: RepositoryData = run.perform(_Look(name, request))
     except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
         return RepositoryData(
-            name, redact_location(request.location), "", State.FAILED, known(failure).message
+            name, redact_location(request.location), "", State.FAILED, as_hasteward_error(failure).message
         )
     return data
 

@@ -16,7 +16,7 @@ from hasteward.builtin.restore.scratch import (
     scratch_options,
 )
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.global_flags import HARMLESS_FLAGS
+from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import CLUSTER, CONFIRM, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode
@@ -174,7 +174,7 @@ def _restore_options(inputs: Inputs, engine: str) -> RestoreOptions:
 def _work(inputs: Inputs) -> Work:
     """Build the request to restore a snapshot or a point in time."""
     from hasteward.builtin.restore.text import restore
-    from hasteward.domain.selection import WHOLE
+    from hasteward.domain.snapshots.selection import WHOLE
 
     settings = inputs.settings
     make_request = _request_factory(inputs)

@@ -6,14 +6,14 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app import rights
-from hasteward.builtin.restore.owned import owned_by
+from hasteward.app import permissions
+from hasteward.builtin.restore.guards import guarded_context
 from hasteward.builtin.restore.request import PointInTimeData, RestoreData, RestoreRequest
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
-from hasteward.pipelines.catalog import LATEST
-from hasteward.pipelines.cluster_history import ClusterHistory
-from hasteward.pipelines.recover import recover
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.recover.run import recover
+from hasteward.pipelines.snapshots.catalog import LATEST
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 
@@ -60,13 +60,13 @@ class PointInTimeRequest(RestoreRequest):
         engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        rights.require(
+        permissions.require(
             run, self.cluster, engine, Capability.RECOVER, Capability.RESTORE, repository=repository
         )
         recovery_options = RecoveryOptions(
             self.target, keep=self.keep_server, scratch=self.scratch, force=self.options.force
         )
-        with owned_by(self.owner, run, self.cluster) as context:
+        with guarded_context(self.owner, run, self.cluster) as context:
             history = ClusterHistory(engine, context, self.cluster.cluster, repository)
             result = recover(history, self._parameters(run), recovery_options)
         last_commit = result.last_commit

@@ -7,18 +7,18 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.lineage import default_lineage
-from hasteward.app import rights
-from hasteward.app.document import Result, stamp
-from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, ErrorData, PlanData
-from hasteward.builtin.restore.owned import owned_by
+from hasteward.app import permissions
+from hasteward.app.output.document import Result, stamp
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.builtin.restore.guards import guarded_context
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, RunFailed
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.skipped import OBJECTS_SKIPPED
+from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import some_of
-from hasteward.pipelines.dump_choice import choose, is_capture
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -156,10 +156,10 @@ class RestoreRequest:
         cluster = self.cluster.cluster
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        rights.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
+        permissions.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
         if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
             self._require_extract_privileges(run, engine, repository)
-        with owned_by(self.owner, run, self.cluster) as context:
+        with guarded_context(self.owner, run, self.cluster) as context:
             result = restore(engine, context, cluster, repository, self._parameters(run))
             return self._data(run, engine, result)
 
@@ -206,6 +206,6 @@ class RestoreRequest:
         layout = engine.layout(self.cluster.options)
         instance = self.options.instance
         cluster = self.cluster.cluster
-        entry = choose(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
+        entry = choose_dump(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
         if is_capture(engine, entry):
-            rights.require(run, self.cluster, engine, Capability.EXTRACT)
+            permissions.require(run, self.cluster, engine, Capability.EXTRACT)

@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.cli.human import dry_run, flags
+from hasteward.cli.common_text import dry_run, flags
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import moment, seconds
-from hasteward.domain.moment import shown
+from hasteward.domain.moment import format_moment
 
 if TYPE_CHECKING:
-    from hasteward.app.results import ClusterData
+    from hasteward.app.output.results import ClusterData
     from hasteward.builtin.restore.request import PointInTimeData, RestoreData
 
 
@@ -22,7 +22,9 @@ def restore(data: RestoreData, paint: Paint, *, has_triage: bool = True) -> Iter
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
         if data.recovery and data.recovery.at:
-            yield f"For this very moment, give --at '{shown(datetime.fromisoformat(data.recovery.at))}'"
+            yield (
+                f"For this very moment, give --at '{format_moment(datetime.fromisoformat(data.recovery.at))}'"
+            )
         return
     if data.recovery:
         yield from _recovery(data.recovery, data.cluster, paint)
@@ -48,7 +50,7 @@ def restore(data: RestoreData, paint: Paint, *, has_triage: bool = True) -> Iter
 def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:
     """Yield how far a point-in-time recovery got, and how to use and remove the server if it is kept."""
     if data.last_commit:
-        time = shown(datetime.fromisoformat(data.last_commit).astimezone())
+        time = format_moment(datetime.fromisoformat(data.last_commit).astimezone())
         yield f"{paint.good('Recovered')} up to the last commit, of {time}: {data.last_commit_position}"
     if data.expires:
         yield f"  its snapshot expires at {moment(data.expires)}"

@@ -16,10 +16,10 @@ LIMIT = per_run("limit", Kind.INTEGER, "List only the newest N.", default=20, me
 
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.runs.request import RunsRequest
-    from hasteward.builtin.runs.text import listed, shown
+    from hasteward.builtin.runs.text import run_log, run_table
 
     run = inputs.word("id")
-    return Work(RunsRequest(run, inputs.settings.integer("limit") or 0), shown if run else listed)
+    return Work(RunsRequest(run, inputs.settings.integer("limit") or 0), run_log if run else run_table)
 
 
 COMMAND = Command(

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 
 
 @dataclass(frozen=True, slots=True)

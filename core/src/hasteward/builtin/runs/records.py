@@ -26,8 +26,8 @@ from pathlib import Path
 from typing import Any, BinaryIO, Literal
 
 from hasteward.adapters.files import try_lock
-from hasteward.app.document import Result, dumps
-from hasteward.app.results import ErrorData
+from hasteward.app.output.document import Result, dumps
+from hasteward.app.output.results import ErrorData
 from hasteward.app.state import state_folder, unwritable
 from hasteward.builtin.runs.progress import RunProgress, progress_in
 from hasteward.cli.catalog import installed

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution
+from hasteward.app.output.document import Result
 from hasteward.builtin.runs.records import RunRecord, Runs
 
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _SHORT_ID_LENGTH = 8
 
 
-def listed(data: RunsData, paint: Paint) -> Iterable[str]:
+def run_table(data: RunsData, paint: Paint) -> Iterable[str]:
     """Return a table with one line for each run."""
     if not data.runs:
         return ["No run of this user is recorded on this machine."]
@@ -37,11 +37,11 @@ def listed(data: RunsData, paint: Paint) -> Iterable[str]:
     return table(("RUN", "STARTED", "COMMAND", "CLUSTER", "BY", "STATUS", "TOOK"), rows, right=("TOOK",))
 
 
-def shown(data: RunsData, paint: Paint) -> Iterator[str]:
+def run_log(data: RunsData, paint: Paint) -> Iterator[str]:
     """Yield the log of one run, why it failed, and its row of the table."""
     for line in data.lines:
         yield from _format_log_line(line, paint)
-    yield from listed(data, paint)
+    yield from run_table(data, paint)
 
 
 def _format_log_line(line: Mapping[str, Any], paint: Paint) -> Iterator[str]:

@@ -29,9 +29,9 @@ def commands() -> tuple[CommandSpec, ...]:
 @hookimpl
 def repository_missing(request: RepositoryRequest) -> str:
     """Return a hint on recovering a missing repository from its bucket's file versions, or ""."""
-    from hasteward.builtin.s3.lost import way_back
+    from hasteward.builtin.s3.recovery_hints import missing_repository_hint
 
-    return way_back(request)
+    return missing_repository_hint(request)
 
 
 @hookimpl
@@ -42,6 +42,6 @@ def store_protection(run: Execution, request: RepositoryRequest) -> StoreProtect
     if not is_s3(request.location):
         return None
     # imports botocore, so that its absence stops a prune before it removes anything
-    from hasteward.builtin.s3.immutable import ObjectLocks
+    from hasteward.builtin.s3.object_locks import ObjectLocks
 
     return ObjectLocks(run, request)

@@ -27,9 +27,9 @@ from botocore.utils import InstanceMetadataFetcher
 from hasteward.adapters.stores.address import Address, proxy_for
 from hasteward.adapters.stores.credentials import (
     ContainerAgent,
+    CredentialProcess,
+    InstanceMetadata,
     Keys,
-    Machine,
-    Process,
     Role,
     Source,
     WebIdentity,
@@ -104,7 +104,7 @@ def credentials_from(source: Source, environment: Mapping[str, str]) -> Any:
     match source:
         case Keys(key, secret, token):
             return aws.Credentials(key, secret, token or None)
-        case Process(command):
+        case CredentialProcess(command):
             return _process_credentials(command, environment)
         case WebIdentity(file, role):
             sts = _create_client("sts", role.endpoint, role.region, None, environment)
@@ -114,7 +114,7 @@ def credentials_from(source: Source, environment: Mapping[str, str]) -> Any:
             )
         case ContainerAgent():
             credentials = aws.ContainerProvider(environment).load()
-        case Machine():
+        case InstanceMetadata():
             service = {"ec2_metadata_service_endpoint": environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
             fetcher = InstanceMetadataFetcher(timeout=5, env=environment, config=service)
             credentials = aws.InstanceMetadataProvider(fetcher).load()

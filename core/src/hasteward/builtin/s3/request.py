@@ -8,11 +8,17 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
-from hasteward.app.document import Result
-from hasteward.app.results import PlanData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import PlanData
 from hasteward.builtin.s3 import strays
-from hasteward.builtin.s3.lost import recover_hint
-from hasteward.builtin.s3.rules import FileVersion, added_since, before_loss, same_content, to_bring_back
+from hasteward.builtin.s3.recovery_hints import recover_hint
+from hasteward.builtin.s3.rules import (
+    FileVersion,
+    added_since,
+    same_content,
+    time_before_loss,
+    versions_to_restore,
+)
 from hasteward.domain.errors import InvalidInput, RunFailed, WrongPassword
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.units import counted, size
@@ -101,11 +107,11 @@ class RecoverRequest:
         """
         versions = [version for version in bucket.versions() if not bucket.is_lock(version) or version.latest]
         files = [version for version in versions if not bucket.is_lock(version)]
-        to_restore = to_bring_back(files, self.time)
+        to_restore = versions_to_restore(files, self.time)
         current_files = [file for file in files if file.latest and not file.hidden]
         names = {_name_of(bucket, file) for file in to_restore + current_files}
         if "config" not in names:
-            when = before_loss(files, f"{bucket.prefix}config")
+            when = time_before_loss(files, f"{bucket.prefix}config")
             raise InvalidInput(
                 f"bucket {bucket.name} has no version of a repository there from that time",
                 hint=recover_hint(self.repository, when) if when else "",
@@ -133,7 +139,10 @@ class RecoverRequest:
             return {}
         try:
             launcher = cast("Any", run.repository(self.repository)).launcher
-            return {name: survey.newer[name] for name in strays.foreign(launcher, survey.newer, survey.older)}
+            return {
+                name: survey.newer[name]
+                for name in strays.foreign_files(launcher, survey.newer, survey.older)
+            }
         except (WrongPassword, InvalidInput) as error:
             run.warn(
                 "recover.unchecked",
@@ -170,7 +179,7 @@ def _split_malformed(
     Only files that restic reads unasked are included. A file is judged by its first version, because
     restic never overwrites a file.
     """
-    firsts = [first for first in current_by_first if strays.is_read(_name_of(bucket, first))]
+    firsts = [first for first in current_by_first if strays.is_always_read(_name_of(bucket, first))]
     with ThreadPoolExecutor(_AT_ONCE) as pool:
         results = list(pool.map(lambda first: _is_malformed(bucket, first, _name_of(bucket, first)), firsts))
     malformed = {}

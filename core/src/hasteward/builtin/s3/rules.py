@@ -24,7 +24,7 @@ class FileVersion:
     digest: str = ""
 
 
-def to_bring_back(versions: Iterable[FileVersion], when: datetime) -> list[FileVersion]:
+def versions_to_restore(versions: Iterable[FileVersion], when: datetime) -> list[FileVersion]:
     """Return the versions that were current at `when` and are deleted or overwritten now."""
     lost = []
     for history in _histories(versions):
@@ -47,7 +47,7 @@ def added_since(versions: Iterable[FileVersion], when: datetime) -> list[tuple[F
     return added
 
 
-def before_loss(versions: Iterable[FileVersion], config: str) -> datetime | None:
+def time_before_loss(versions: Iterable[FileVersion], config: str) -> datetime | None:
     """Return the time to recover to if the repository's file `config` was deleted or replaced, else None.
 
     This is the time of the last write before the damage began: before `config` was lost, and before any

@@ -53,7 +53,7 @@ class _KeyFile(BaseModel):
     data: str = Field(pattern=r"^(?:[A-Za-z0-9+/]{4}){11,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$")
 
 
-def is_read(name: str) -> bool:
+def is_always_read(name: str) -> bool:
     """Return whether restic reads a file of this name, such as ``index/ID``, though nothing refers to it."""
     return bool(_NAME.fullmatch(name))
 
@@ -81,7 +81,7 @@ def is_malformed(name: str, content: Iterable[bytes]) -> bool:
     return not is_power_of_two or key.n * key.r * key.p > _MAX_SCRYPT_COST
 
 
-def foreign(launcher: Launcher, newer: Collection[str], older: Collection[str]) -> list[str]:
+def foreign_files(launcher: Launcher, newer: Collection[str], older: Collection[str]) -> list[str]:
     """Return the well-formed files among `newer` that this repository's key cannot decrypt, and harmful keys.
 
     `older` are the names of all other files. Raises an error if no key opens the repository.

@@ -8,13 +8,13 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app.document import Result, stamp
 from hasteward.app.execution import Execution, launcher_of
-from hasteward.builtin.stats.rules import growth, sizes
-from hasteward.domain.gaps import digest
-from hasteward.domain.records import known_damage
-from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
-from hasteward.domain.space import expected_growth, shortage
+from hasteward.app.output.document import Result, stamp
+from hasteward.builtin.stats.rules import daily_sizes, growth
+from hasteward.domain.backups.space import expected_growth, shortage
+from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.gaps import digest
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType, entries
 from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.census import Span, encode_census
 
@@ -120,7 +120,7 @@ class StatsRequest:
 
     def perform(self, run: Execution) -> StatsData:
         """Measure the repository and each matching cluster. Only proven snapshots count as backups."""
-        from hasteward.builtin.stats.restic import stored
+        from hasteward.builtin.stats.restic import stored_size
 
         before_listing = run.clock.now()
         repository = run.repository(self.repository)
@@ -137,7 +137,7 @@ class StatsRequest:
         for namespace, name, engine in by_cluster:
             tag_filters.append((f"namespace={namespace}", f"cluster={name}", f"engine={engine}"))
         with ThreadPoolExecutor(_MAX_RESTIC_PROCESSES) as pool:
-            repository_size, *cluster_sizes = pool.map(lambda tags: stored(launcher, tags), tag_filters)
+            repository_size, *cluster_sizes = pool.map(lambda tags: stored_size(launcher, tags), tag_filters)
         disk: Disk | None = getattr(repository, "disk", None)
         space = disk.space() if disk else None
         backup_times = _backup_times(backups)
@@ -192,7 +192,7 @@ def _cluster_stats(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsDa
     """
     dumps = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.BACKUP]
     newest = (dumps or snapshots)[0]
-    daily = sizes(dumps)
+    daily = daily_sizes(dumps)
     return ClusterStatsData(
         engine=newest.tags.engine,
         namespace=newest.tags.namespace,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from hasteward.adapters.restic.process import Launcher
 
 
-def stored(launcher: Launcher, tags: Sequence[str] = ()) -> int:
+def stored_size(launcher: Launcher, tags: Sequence[str] = ()) -> int:
     """Return the bytes that the snapshots with these tags take in the repository. Shared data counts once."""
     tag_flags = ["--tag", ",".join(tags)] if tags else []
     command = ["stats", "--json", "--no-lock", "--mode", "raw-data", *tag_flags]

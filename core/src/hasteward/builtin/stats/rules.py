@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from hasteward.domain.snapshot import Snapshot
+from hasteward.domain.snapshots.listing import Snapshot
 
 #: the period that growth refers to, and how far back sizes are compared
 MONTH = timedelta(days=30)
@@ -21,7 +21,7 @@ class Size:
     size: int
 
 
-def sizes(backups: Iterable[Snapshot]) -> list[Size]:
+def daily_sizes(backups: Iterable[Snapshot]) -> list[Size]:
     """Return the size of each day's last backup, oldest first, for the month up to the newest backup."""
     last_of_day = {
         backup.time.date(): Size(backup.time, backup.size)

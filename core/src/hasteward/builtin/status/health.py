@@ -7,16 +7,16 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from hasteward.app.report import known
-from hasteward.app.results import ClusterData
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.status.results import ClusterStatusData
-from hasteward.builtin.triage.request import data_of
-from hasteward.builtin.triage.verdict import TriageState, verdict
+from hasteward.builtin.triage.request import triage_data
+from hasteward.builtin.triage.state import TriageState, state_and_reason
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import Event, Warned
+from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.report import Health
 from hasteward.plugins import Engine
 from hasteward.ports.discovery import FoundCluster, annotated_time
@@ -113,8 +113,8 @@ def _triage(
     try:
         report = spec.triage(context=context, cluster=cluster.cluster)
     except Exception as failure:  # noqa: BLE001  it must not stop the triage of other clusters
-        return ClusterStatusData(cluster_data, TriageState.UNREAD, known(failure).message)
-    state, reason = verdict(data_of(report))
+        return ClusterStatusData(cluster_data, TriageState.UNREAD, as_hasteward_error(failure).message)
+    state, reason = state_and_reason(triage_data(report))
     return ClusterStatusData(
         cluster=cluster_data,
         state=state,

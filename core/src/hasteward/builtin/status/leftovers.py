@@ -6,11 +6,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.interrupted import OpenRepair, abandoned_scratch, open_repair
+from hasteward.kit.repair.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Kubernetes
+from hasteward.scheduling.attention import REPAIR
 from hasteward.scheduling.evidence import AbandonedScratch, Fact, InterruptedRepair, Obstacle
-from hasteward.scheduling.verdict import REPAIR
 
 #: the operator's annotations, for roles that may read neither journals nor Leases
 _REPAIR_ANNOTATION = "interrupted-repair"

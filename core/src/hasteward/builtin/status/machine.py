@@ -7,18 +7,18 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from hasteward.app.results import ClusterData
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.fleet.contents import Listings, RepositoryContents, contents_of
 from hasteward.builtin.fleet.settings import repositories_of, stall_seconds
-from hasteward.builtin.repositories.command import configured
-from hasteward.builtin.verify.memory import failure_on_machine
-from hasteward.cli.clusters import cluster_inputs, named_clusters
+from hasteward.builtin.repositories.command import configured_repositories
+from hasteward.builtin.verify.archive_failures import failure_on_machine
+from hasteward.cli.diagnostics.explanations import no_cluster
+from hasteward.cli.inference.clusters import cluster_inputs, named_clusters
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.unknown import no_cluster
 from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.tags import text_tag
+from hasteward.domain.snapshots.tags import text_tag
 from hasteward.plugins import Plugins
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
@@ -34,7 +34,7 @@ class LocalMachine:
     def __init__(self, inputs: Inputs, *, unasked: Collection[str] = ()) -> None:
         """Read the configured clusters, and gather the plugins' evidence and the failed native verifies."""
         self._run = inputs.execution
-        self._fleet = repositories_of(inputs, configured(inputs))
+        self._fleet = repositories_of(inputs, configured_repositories(inputs))
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))

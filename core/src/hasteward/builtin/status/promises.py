@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution
-from hasteward.app.results import ClusterData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
+from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
 from hasteward.scheduling.evidence import Evidence, Fact
-from hasteward.scheduling.verdict import GAP, Reason, rank, verdict
 
 UNLISTED = "status.unlisted"
 
@@ -56,7 +56,7 @@ def reasons_of(evidence: Iterable[Evidence], now: datetime) -> tuple[ReasonData,
         facts_by_subject[item.subject] += item.facts
     reasons = []
     for subject, facts in facts_by_subject.items():
-        reasons += [(subject, reason) for reason in verdict(facts, now)]
+        reasons += [(subject, reason) for reason in attention_reasons(facts, now)]
     reasons.sort(key=lambda pair: rank(pair[1]))
     return tuple(_reason_data(subject, reason) for subject, reason in reasons)
 

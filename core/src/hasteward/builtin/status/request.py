@@ -9,16 +9,16 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
-from hasteward.app.clusters import Search, each
-from hasteward.app.results import ClusterData
-from hasteward.app.rights import connect
+from hasteward.app.clusters import Search, map_in_threads
+from hasteward.app.output.results import ClusterData
+from hasteward.app.permissions import connect
 from hasteward.builtin.status.health import check_health, check_health_with_timeout, published_health
 from hasteward.builtin.status.leftovers import has_traces, leftover_facts
 from hasteward.builtin.status.promises import ClusterPolicyData, read_promises, timetables
 from hasteward.builtin.status.reasons import UNLISTED, UncoveredData, reasons_of
 from hasteward.builtin.status.results import ClusterStatusData, StatusData, UnlistedData
-from hasteward.builtin.triage.verdict import TriageState
-from hasteward.builtin.verify.memory import failure_on_object
+from hasteward.builtin.triage.state import TriageState
+from hasteward.builtin.verify.archive_failures import failure_on_object
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
@@ -27,8 +27,8 @@ from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import INSTALL_AN_ENGINE, Engine
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access, ClusterRequest
+from hasteward.scheduling.attention import HEALTH
 from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
-from hasteward.scheduling.verdict import HEALTH
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -124,7 +124,7 @@ class StatusRequest:
         listed = [
             _ListedCluster(engine, cluster, promises.policy_of(cluster)) for engine, cluster in discovered
         ]
-        rows = tuple(each(listed, partial(self._row_of_listed, run, search), self.at_once))
+        rows = tuple(map_in_threads(listed, partial(self._row_of_listed, run, search), self.at_once))
         failures = [self._describe_unlisted(engine, why) for engine, why in unread]
         data = StatusData(rows, (*failures, *without_discovery), now, promises.broken, promises.unjudged)
 
@@ -175,7 +175,7 @@ class StatusRequest:
             return replace(row, table=name, kind=kind)
 
         unnamed_rows = [row for row in listed if row not in already_listed.values()]
-        named_rows = each(list(named), row_of_named, self.at_once)
+        named_rows = map_in_threads(list(named), row_of_named, self.at_once)
         return (*unnamed_rows, *named_rows)
 
     def _engines(self, run: Execution) -> tuple[list[Engine], list[UnlistedData]]:

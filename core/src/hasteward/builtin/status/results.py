@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData
 from hasteward.builtin.fleet.results import FleetData
 from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData
 from hasteward.builtin.status.reasons import ReasonData, UncoveredData

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.fleet import text as fleet_text
 from hasteward.builtin.status.reasons import UNLISTED
-from hasteward.builtin.triage.verdict import TriageState
+from hasteward.builtin.triage.state import TriageState
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import age, moment, table
-from hasteward.scheduling.verdict import DAMAGED, GAP, HEALTH
+from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
 
 if TYPE_CHECKING:
     from hasteward.builtin.status.promises import ClusterPolicyData

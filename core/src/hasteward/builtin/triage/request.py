@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.document import Result
+from hasteward.app import permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.app.recovery import check_window
-from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
-from hasteward.pipelines.repair.advice import advised
-from hasteward.pipelines.repair.stopped import triage
+from hasteward.pipelines.repair.advice import with_advice
+from hasteward.pipelines.repair.offline_triage import triage
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest
 
@@ -115,19 +115,19 @@ class TriageRequest:
         """Check the privileges and triage the cluster. This changes nothing, except with `Depth.STOP`."""
         engine = run.engine(self.cluster, Capability.TRIAGE)
         if self.depth is Depth.STOP and engine.supports("plan_stop"):
-            rights.require(run, self.cluster, engine, Capability.TRIAGE, Capability.HEAL)
+            permissions.require(run, self.cluster, engine, Capability.TRIAGE, Capability.HEAL)
         elif self.warn:
-            rights.warn(run, self.cluster, engine, Capability.TRIAGE)
+            permissions.warn(run, self.cluster, engine, Capability.TRIAGE)
         context = run.context(self.cluster, self.depth)
         report = triage(engine, context, self.cluster.cluster)
         if self.warn:
-            report = advised(engine, context, report)
-        data = replace(data_of(report), plan=run.recorder.plan if run.dry_run else None)
+            report = with_advice(engine, context, report)
+        data = replace(triage_data(report), plan=run.recorder.plan if run.dry_run else None)
         window = check_window(run, self.cluster) if self.warn else None
         return replace(data, recovery=window.what, recovery_hint=window.remedy) if window else data
 
 
-def data_of(report: TriageReport) -> TriageData:
+def triage_data(report: TriageReport) -> TriageData:
     """Convert an engine's triage report to the command's result."""
     return TriageData(
         cluster=ClusterData.of(report.cluster),

@@ -17,7 +17,7 @@ from hasteward.builtin.triage.merging import (
     template_of,
 )
 from hasteward.builtin.triage.urgency import finding_to_act_on, is_outage, only_displays, worst_first
-from hasteward.cli.human import dry_run
+from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import table

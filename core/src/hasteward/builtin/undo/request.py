@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData, PlanData
-from hasteward.builtin.restore.owned import owned_by
+from hasteward.app import permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData, PlanData
+from hasteward.builtin.restore.guards import guarded_context
 from hasteward.domain.errors import InvalidInput
-from hasteward.pipelines.undo import capabilities, needed, undo
+from hasteward.pipelines.undo.run import capabilities, needed_capabilities, undo
 from hasteward.ports.request import ClusterRequest
 
 if TYPE_CHECKING:
@@ -63,9 +63,9 @@ class UndoRequest:
             )
         context = run.context(self.cluster)
         if len(capabilities(engine)) > 1 and context.via is None:
-            rights.connect(context.kubernetes, cluster.namespace)
-        rights.require(run, self.cluster, engine, *needed(engine, context, cluster))
-        with owned_by(self.owner, run, self.cluster) as guarded:
+            permissions.connect(context.kubernetes, cluster.namespace)
+        permissions.require(run, self.cluster, engine, *needed_capabilities(engine, context, cluster))
+        with guarded_context(self.owner, run, self.cluster) as guarded:
             result = undo(engine, guarded, cluster, self.run_id, force=self.force)
         lookup_error = result.unseen
         if lookup_error is not None:

@@ -58,8 +58,8 @@ VERIFY_METHOD = Setting(
 
 def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
     """Yield the verdict of the restore test with any differences, then the results of the other series."""
-    from hasteward.cli.human import dry_run
-    from hasteward.domain.moment import shown
+    from hasteward.cli.common_text import dry_run
+    from hasteward.domain.moment import format_moment
     from hasteward.domain.units import duration
 
     about = f"Snapshot {data.snapshot[:8]}"
@@ -69,7 +69,7 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
         case "verified" if data.last_commit:
             took = duration(data.restore_seconds)
             yield f"The archive is {paint.good('verified')}: recovered in {took}, and all data can be read"
-            yield f"  last commit: {shown(data.last_commit.astimezone())}"
+            yield f"  last commit: {format_moment(data.last_commit.astimezone())}"
         case "verified":
             took = duration(data.restore_seconds)
             yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"

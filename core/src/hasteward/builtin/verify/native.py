@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.recovery import up_to_now
-from hasteward.app.results import ClusterData
-from hasteward.builtin.verify.memory import remember
+from hasteward.app import permissions
+from hasteward.app.output.results import ClusterData
+from hasteward.app.recovery import untargeted_options
+from hasteward.builtin.verify.archive_failures import store_verdict
 from hasteward.builtin.verify.request import VerifyData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused, Unproven, Untried
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Step
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.ports.context import DumpOptions
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
@@ -44,10 +44,10 @@ class NativeVerifyRequest:
             data = self._verify(run)
         except Unproven as error:
             if not run.dry_run:
-                remember(run, self.cluster, error)
+                store_verdict(run, self.cluster, error)
             raise
         if data.verdict:
-            remember(run, self.cluster, None)
+            store_verdict(run, self.cluster, None)
         return data
 
     def _verify(self, run: Execution) -> VerifyData:
@@ -60,7 +60,7 @@ class NativeVerifyRequest:
             return self._recover_and_read(run)
         except Refused as refusal:
             if refusal.code == "recovery.off" and not run.dry_run:
-                remember(run, self.cluster, None)
+                store_verdict(run, self.cluster, None)
             if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
                 raise
             error_class = Untried if refusal.code in _NO_VERDICT else Unproven
@@ -70,10 +70,10 @@ class NativeVerifyRequest:
         """Recover the archive in a scratch server, and dump all data to prove that it can be read."""
         engine = run.engine(self.cluster, Capability.RECOVER)
         cluster = self.cluster.cluster
-        rights.require(run, self.cluster, engine, Capability.RECOVER)
+        permissions.require(run, self.cluster, engine, Capability.RECOVER)
         context = run.context(self.cluster)
         started_at = run.clock.monotonic()
-        options = replace(up_to_now(run, self.cluster, self.repository), scratch=self.options)
+        options = replace(untargeted_options(run, self.cluster, self.repository), scratch=self.options)
         planned = engine.hooks.recover(context=context, cluster=cluster, options=options)
         steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the scratch server"))
         last_commit = None

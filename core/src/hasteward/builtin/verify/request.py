@@ -7,15 +7,15 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import rights
-from hasteward.app.document import Result, stamp
-from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, ErrorData, PlanData
+from hasteward.app import permissions
+from hasteward.app.output.document import Result, stamp
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, Unproven
-from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.verify import VerifyParameters, verify
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.verify.run import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -121,8 +121,8 @@ class VerifyRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         if self.cluster.via is None and not self.options.programs:
-            rights.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
-            rights.require_scratch(run, self.cluster, self.options.namespace)
+            permissions.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
+            permissions.require_scratch(run, self.cluster, self.options.namespace)
         request = VerifyParameters(self.snapshot, self.instance, self.options, self.selection)
         result = verify(engine, run.context(self.cluster), self.cluster.cluster, repository, request)
         return VerifyData(

@@ -10,16 +10,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar, NamedTuple, cast
 
-from hasteward.app.report import error_data
+from hasteward.app.output.report import error_data
 from hasteward.app.world import is_out_of_reach
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.verify.request import SeriesDrillData, VerifyData, VerifyRequest
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, HastewardError
-from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import SnapshotFilter, SnapshotType, entries
-from hasteward.domain.tags import selection_of
-from hasteward.pipelines.catalog import LATEST
+from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType, entries
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import selection_of
+from hasteward.pipelines.snapshots.catalog import LATEST
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -116,7 +116,9 @@ class VerifyEachSeries:
                 run.warn("verify.no_backup", f"the repository has no backup of {name} yet")
         if to_test:
             return to_test
-        assessments = rules.judge(backups, rules.retirements(snapshots).get(str(cluster), {}), now, "")
+        assessments = rules.assess_backups(
+            backups, rules.retirements(snapshots).get(str(cluster), {}), now, ""
+        )
         to_test = [assessment.series for assessment in assessments if assessment.series]
         if any(assessment.state is rules.BackupState.LATE for assessment in assessments):
             # The job of a late series may have continued with another selection and no recorded schedule.

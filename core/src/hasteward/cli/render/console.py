@@ -16,11 +16,11 @@ from itertools import chain
 from typing import TextIO
 
 from hasteward.adapters.secrets import Secrets
-from hasteward.app.document import dumps
+from hasteward.app.output.document import dumps
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.units import Verbatim, readable, wrapped
-from hasteward.cli.render.written import written
+from hasteward.cli.render.write_errors import converting_write_errors
 
 _SGR = r"\x1b\[[0-9;]*m"
 #: control characters, with which a name or a server's message could manipulate the terminal
@@ -125,13 +125,13 @@ class Console:
         if self.mode is OutputMode.HUMAN:
             lines = self._wrap_for_terminal(map(self._for_people, lines), self._out)
         text = "".join(self._clean(line, self.paint) + "\n" for line in lines)
-        with self._lock, written(self._out):
+        with self._lock, converting_write_errors(self._out):
             self._out.write(text)
             self._out.flush()
 
     def _for_people(self, line: str) -> str:
         """Make the times in a line readable and complete its suggested command, unless it is `Verbatim`."""
-        return line if isinstance(line, Verbatim) else pasted(readable(line), self.complete)
+        return line if isinstance(line, Verbatim) else complete_line(readable(line), self.complete)
 
     def _wrap_for_terminal(self, lines: Iterable[str], stream: TextIO) -> Iterable[str]:
         """On a terminal, wrap long lines between words."""
@@ -199,7 +199,7 @@ class Console:
         return sys.stdin.readline().strip()
 
 
-def pasted(line: str, complete: Callable[[str], str]) -> str:
+def complete_line(line: str, complete: Callable[[str], str]) -> str:
     """Apply `complete` to the command in a line such as ``next: hasteward ...``; leave other lines alone."""
     match = _TO_PASTE.fullmatch(line)
     if match is None:

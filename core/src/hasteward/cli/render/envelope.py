@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from hasteward.app.document import dumps
-from hasteward.app.results import Envelope
+from hasteward.app.output.document import dumps
+from hasteward.app.output.results import Envelope
 from hasteward.cli.render.console import Console, OutputMode
 
 

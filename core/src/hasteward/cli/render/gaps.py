@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment
-from hasteward.domain.gaps import SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 
 
 def _scope_flags(gap: BackupGap) -> str:
@@ -18,7 +18,7 @@ def _scope_flags(gap: BackupGap) -> str:
     return f" {flag} {shlex.quote(gap.subject)}"
 
 
-def ways_out(gap: BackupGap, flags: str) -> Iterator[str]:
+def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
     """Yield the advice below an open gap: restore, back up again or accept. `flags` name the cluster."""
     yield from indented_hint(gap.hint)
     if gap.last_without_time:

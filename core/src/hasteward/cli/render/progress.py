@@ -31,7 +31,7 @@ class Meter(Protocol):
         """End the phase, and restore the terminal."""
 
 
-def so_far(event: Progress, taken: float) -> str:
+def format_progress(event: Progress, taken: float) -> str:
     """Format progress after `taken` seconds: ``1.2 GiB of about 3.0 GiB, 40 %, 12.1 MiB/s, 2 min left``.
 
     If the estimate was exceeded, it is left out, together with the remaining time.
@@ -72,7 +72,7 @@ class LineMeter:
         if now - self._shown < _EVERY_SECONDS:
             return
         self._shown = now
-        self._say(f"{event.phase}: {so_far(event, now - self._begun)}")
+        self._say(f"{event.phase}: {format_progress(event, now - self._begun)}")
 
     def close(self) -> None:
         """End the phase."""
@@ -98,7 +98,7 @@ class LiveMeter:
             if not event.share:  # a share counts from 0, whatever was printed since
                 self._begun = self._monotonic()
         if self._bar is not None and self._task is not None:
-            text = so_far(event, self._monotonic() - self._begun)
+            text = format_progress(event, self._monotonic() - self._begun)
             self._bar.update(self._task, completed=event.done, total=event.about, about=text)
 
     def _start(self, phase: str) -> None:

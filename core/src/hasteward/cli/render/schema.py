@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward.app.lines import Line
-from hasteward.app.results import Envelope, Report
+from hasteward.app.output.event_lines import Line
+from hasteward.app.output.results import Envelope, Report
 from hasteward.cli.catalog import Catalog, installed
-from hasteward.cli.command import imported
+from hasteward.cli.command import import_target
 
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
@@ -43,7 +43,7 @@ def schema(command: str, catalog: Catalog | None = None) -> dict[str, Any]:
     """Return the schema of the envelope of `command`, including its `data`."""
     envelope = _schema_of(Envelope)
     catalog = catalog or installed()
-    result_type = imported(catalog[command].data or Any)
+    result_type = import_target(catalog[command].data or Any)
     data = _schema_of(result_type)
     definitions = {**envelope.pop("$defs", {}), **data.pop("$defs", {})}
     definitions["Data"] = data

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from hasteward.domain.contents import databases_in
+from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.manifest import Manifest
+from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.units import some_of
 from hasteward.kit.quoting import printable
 from hasteward.pipelines.compare.parameters import CompareParameters
-from hasteward.pipelines.elsewhere import require_held
+from hasteward.pipelines.restore.destination import require_in_backup
 
 #: the number of databases for which an error suggests a command
 _SUGGESTED = 3
@@ -40,7 +40,7 @@ def choose_databases(manifest: Manifest, asked: CompareParameters, command: str)
 
 def require_databases(manifest: Manifest, databases: Sequence[str]) -> None:
     """Raise InvalidInput if the snapshot is known to lack one of the databases."""
-    require_held(manifest, databases, table="")
+    require_in_backup(manifest, databases, table="")
     stored = databases_in(manifest.catalog)
     for name in databases:
         if stored is not None and name not in stored:

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from hasteward.domain.capability import Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Value
-from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.kit.quoting import shell_word
-from hasteward.pipelines.elsewhere import require_one_database
+from hasteward.pipelines.restore.destination import require_one_database
 from hasteward.plugins import Engine
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.recovery import RecoveryTarget

@@ -10,23 +10,23 @@ from functools import partial
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, Warned
-from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.kit.quoting import printable
-from hasteward.pipelines.cluster_history import ClusterHistory
 from hasteward.pipelines.compare.context import PHASE, comparison_context
 from hasteward.pipelines.compare.databases import choose_databases, require_databases
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters
 from hasteward.pipelines.compare.sides import choose_side, is_branch, live_owner, references_of, source_first
-from hasteward.pipelines.dropped import dated
-from hasteward.pipelines.dump_choice import is_capture
-from hasteward.pipelines.extract import extract
-from hasteward.pipelines.holding import snapshot_hold
-from hasteward.pipelines.manifests import manifest_of, require_format
-from hasteward.pipelines.recover import recover_snapshot
-from hasteward.pipelines.recovery_hints import target_flags
-from hasteward.pipelines.sections import StoredSections
+from hasteward.pipelines.extract.run import extract
+from hasteward.pipelines.recover.hints import target_flags
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.recover.run import recover_snapshot
+from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
+from hasteward.pipelines.snapshots.dump_choice import is_capture
+from hasteward.pipelines.snapshots.hold import snapshot_hold
+from hasteward.pipelines.snapshots.manifests import manifest_of, require_format
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.ports.context import DumpSink
 from hasteward.ports.lineage import Lineage
@@ -87,7 +87,7 @@ class ComparisonRun:
             again = by_ids(self.asked, snapshots)
             names = choose_databases(self._manifest(sides[0]), again, self.command)
             if self.is_dry_run:
-                steps = tuple(Step(f"read snapshot {dated(snapshot)}") for snapshot in snapshots)
+                steps = tuple(Step(f"read snapshot {describe_snapshot(snapshot)}") for snapshot in snapshots)
                 title = f"compare the rows of {printable(', '.join(names))}"
                 self._approve(Plan(title, steps), is_live=len(sides) < SIDES)
                 return CompareResult(snapshots)

@@ -8,20 +8,20 @@ from functools import partial
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Warned
-from hasteward.domain.identity import IdentityMatch, kinship
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, called
-from hasteward.pipelines.cluster_history import ClusterHistory
+from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters, require_two_sides
-from hasteward.pipelines.dump_choice import choose, member_of
-from hasteward.pipelines.elsewhere import newest_of_one
-from hasteward.pipelines.manifests import require_proven
-from hasteward.pipelines.owner import Owner, identify, succession
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.restore.destination import newest_unambiguous
+from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser, snapshot_by_id
+from hasteward.pipelines.snapshots.dump_choice import choose_dump, member_of
+from hasteward.pipelines.snapshots.manifests import require_proven
+from hasteward.pipelines.snapshots.ownership import SnapshotOwner, describe_succession, identify
 from hasteward.ports.lineage import Lineage
 
 
 @dataclass(frozen=True, slots=True)
-class Reference:
+class SnapshotReference:
     """An id or ``latest``, among the backups or among the diverged snapshots of member `instance`."""
 
     name: str
@@ -33,38 +33,38 @@ class Reference:
         return self.name in {LATEST, LATEST_VERIFIED}
 
 
-def references_of(history: ClusterHistory, asked: CompareParameters) -> list[Reference]:
+def references_of(history: ClusterHistory, asked: CompareParameters) -> list[SnapshotReference]:
     """Return the stored snapshots that are asked for. A moment is not among them."""
-    references = [Reference(name) for name in asked.snapshots]
+    references = [SnapshotReference(name) for name in asked.snapshots]
     listed = entries(history.repository.snapshots()) if references else []
     for index, reference in enumerate(references):
         if not reference.is_latest:
-            snapshot = called(listed, reference.name).snapshot
-            references[index] = Reference(reference.name, member_of(snapshot))
+            snapshot = snapshot_by_id(listed, reference.name).snapshot
+            references[index] = SnapshotReference(reference.name, member_of(snapshot))
     members = {reference.instance for reference in references}
     if asked.instance is not None and asked.instance not in members:
-        references.insert(0, Reference(LATEST, asked.instance))
+        references.insert(0, SnapshotReference(LATEST, asked.instance))
     if not references and not asked.moment:
-        references.append(Reference(LATEST))
+        references.append(SnapshotReference(LATEST))
     require_two_sides(len(references))
     return references
 
 
-def live_owner(history: ClusterHistory, command: str, lineage: Lineage) -> Owner | None:
+def live_owner(history: ClusterHistory, command: str, lineage: Lineage) -> SnapshotOwner | None:
     """Identify the live cluster, to choose among its own backups. Return None if the engine cannot do so."""
     identity = identify(history.engine, history.context, history.cluster)
     if identity is None:
         return None
     origin = lineage.origin(identity.identifiers)
-    return Owner(history.cluster, identity, force=False, command=command, origin=origin)
+    return SnapshotOwner(history.cluster, identity, force=False, command=command, origin=origin)
 
 
 def choose_side(
     history: ClusterHistory,
-    reference: Reference,
+    reference: SnapshotReference,
     asked: CompareParameters,
     *,
-    owner: Owner | None,
+    owner: SnapshotOwner | None,
     command: str,
 ) -> SnapshotEntry:
     """Return the proven dump or capture that `reference` means.
@@ -72,8 +72,8 @@ def choose_side(
     As in a restore, ``latest`` never means a backup of a namesake, whose rows would all seem to be missing.
     """
     context = history.context
-    chosen: Choose = partial(owner.choose, context) if owner else partial(newest_of_one, command)
-    entry = choose(
+    chosen: LatestChooser = partial(owner.choose, context) if owner else partial(newest_unambiguous, command)
+    entry = choose_dump(
         history.engine,
         history.repository,
         reference.name,
@@ -89,7 +89,9 @@ def choose_side(
     )
     require_proven(entry)
     if reference.is_latest and entry.predecessor:
-        context.reporter.emit(Warned("snapshot.successor", succession(entry.snapshot, entry.predecessor)))
+        context.reporter.emit(
+            Warned("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
+        )
     if owner and not reference.is_latest:
         owner.warn_unless_own(context, entry.snapshot)
     return entry
@@ -109,7 +111,7 @@ def source_first(history: ClusterHistory, sides: Sequence[SnapshotEntry]) -> lis
             hint="name it once to compare it with the live data",
             code="setting.conflict",
         )
-    if kinship(first.identifiers, second.identifiers) is IdentityMatch.OTHER:
+    if match_identity(first.identifiers, second.identifiers) is IdentityMatch.OTHER:
         text = f"snapshots {first.short_id} and {second.short_id} are of different clusters with one name"
         history.context.reporter.emit(Warned("snapshot.other_cluster", text))
     if is_branch(first) or is_branch(second):

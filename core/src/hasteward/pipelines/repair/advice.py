@@ -7,10 +7,10 @@ from dataclasses import replace
 from hasteward.domain.capability import Capability
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
-from hasteward.pipelines.repair.decision import Refusal
-from hasteward.pipelines.repair.feasible import feasible
+from hasteward.pipelines.repair.decision import GateRefusal
+from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.gates import decide
-from hasteward.pipelines.repair.unfinished import with_unfinished_repair
+from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 
@@ -18,7 +18,7 @@ from hasteward.ports.context import EngineContext
 CHOICE_FINDING = "repair-choice"
 
 
-def advised(engine: Engine, context: EngineContext, report: TriageReport) -> TriageReport:
+def with_advice(engine: Engine, context: EngineContext, report: TriageReport) -> TriageReport:
     """Return the triage report with core's advice: on an unfinished repair, or else on the user's choices."""
     unfinished = with_unfinished_repair(context, report)
     return _with_choices(engine, context, report) if unfinished is report else unfinished
@@ -30,9 +30,9 @@ def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) 
     The other findings then lose their repair commands, which would take a side without saying so.
     """
     refusal = decide(report, RepairRequest())
-    if not isinstance(refusal, Refusal) or not engine.supports(Capability.HEAL):
+    if not isinstance(refusal, GateRefusal) or not engine.supports(Capability.HEAL):
         return report
-    refusal = feasible(engine, context, report, refusal)
+    refusal = with_feasible_choices(engine, context, report, refusal)
     if not refusal.choices:
         return report
     finding = Diagnosis(

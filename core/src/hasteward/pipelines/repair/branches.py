@@ -6,11 +6,11 @@ from dataclasses import dataclass
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType, newest_proven
-from hasteward.pipelines.catalog import backups
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType, newest_proven
 from hasteward.pipelines.compare.parameters import compares_rows
-from hasteward.pipelines.dump_choice import wanted_snapshots
 from hasteward.pipelines.repair.run import RepairResult
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.dump_choice import dump_and_capture_filters
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
@@ -42,7 +42,7 @@ def saved_branches(
         if saved is None:
             branches.append(SavedBranch(member, ordinal, snapshot=""))
             continue
-        wanted = wanted_snapshots(engine, engine.layout(context.options), cluster, ordinal)
+        wanted = dump_and_capture_filters(engine, engine.layout(context.options), cluster, ordinal)
         entry = newest_proven(saved, *wanted)
         if entry is not None:
             branches.append(SavedBranch(member, ordinal, entry.snapshot.id))
@@ -75,7 +75,7 @@ def _saved_since(repository: Repository | None, job: str) -> list[SnapshotEntry]
         return None
     try:
         repository.open()
-        diverged = backups(repository, SnapshotFilter(type=SnapshotType.DIVERGED))
+        diverged = list_backups(repository, SnapshotFilter(type=SnapshotType.DIVERGED))
     except HastewardError:
         return None  # the repair has succeeded, and must not fail for a hint
     return [entry for entry in diverged if entry.snapshot.tags.job >= job]

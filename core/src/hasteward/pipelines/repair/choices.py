@@ -6,10 +6,17 @@ from collections.abc import Iterator, Sequence
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.pipelines.repair.decision import Choice, Decision, Refusal, Rule, has_branch, target_ordinal
+from hasteward.pipelines.repair.decision import (
+    GateRefusal,
+    GateRule,
+    RepairChoice,
+    RepairDecision,
+    has_branch,
+    target_ordinal,
+)
 
 
-def candidates(report: TriageReport) -> Iterator[RepairRequest]:
+def candidate_requests(report: TriageReport) -> Iterator[RepairRequest]:
     """Yield the forced repairs with which the user could decide whose data stays.
 
     A member that may have data of its own can be overwritten or promoted. The caller offers only the
@@ -39,7 +46,7 @@ def candidates(report: TriageReport) -> Iterator[RepairRequest]:
             yield RepairRequest(promote=member.ordinal, force=True)
 
 
-def choice(report: TriageReport, request: RepairRequest, target: Target) -> Choice:
+def describe_choice(report: TriageReport, request: RepairRequest, target: Target) -> RepairChoice:
     """Describe a repair request as a choice for the user: what it does, what it loses, and its command."""
     if target.remediation is Remediation.PROMOTE:
         action, flag = f"keep the data of {target.member}", "--promote"
@@ -50,17 +57,19 @@ def choice(report: TriageReport, request: RepairRequest, target: Target) -> Choi
     lost = target.gives_up.replace("; captured first", " (captured first)").replace("; ", ", and ")
     ordinal = request.instance if request.promote is None else request.promote
     command = f"hasteward repair {report.cluster.flags} {flag} {ordinal} --force"
-    return Choice(request, target, f"{action}, which gives up {lost or 'nothing that is known'}", command)
+    return RepairChoice(
+        request, target, f"{action}, which gives up {lost or 'nothing that is known'}", command
+    )
 
 
-def offered(choices: Sequence[Choice]) -> str:
+def format_choices(choices: Sequence[RepairChoice]) -> str:
     """Format the choices as a hint, each on its own line: "either ...", "or ..."."""
     lines = [f"{option.text}: {option.command}" for option in choices]
     prefix = "either " if len(lines) > 1 else ""
     return prefix + "\nor ".join(lines)
 
 
-def decide_forced_relief(report: TriageReport, request: RepairRequest) -> Decision | Refusal | None:
+def decide_forced_relief(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal | None:
     """Decide the repair of a primary whose full volume can be freed only by giving up replicas.
 
     That needs ``--force`` and the number of such a replica; otherwise it is refused. Return None if the case
@@ -78,10 +87,10 @@ def decide_forced_relief(report: TriageReport, request: RepairRequest) -> Decisi
         ordinal = target_ordinal(primary)
         target = Target(primary.member, ordinal, Remediation.RELIEF, why, gives_up=forced.gives_up)
         waiting = tuple(f"{name} is left to the next run" for name in forced.replicas)
-        return Decision((target,), waiting=waiting)
+        return RepairDecision((target,), waiting=waiting)
     ordinals = {member.ordinal for member in report.assessments}
     names_unknown_member = request.instance is not None and request.instance not in ordinals
     if report.illegible or names_unknown_member:
         return None
     text = f"{primary.member} cannot start, because {primary.reason}{uncertainty}"
-    return Refusal(Rule.RETAINED, text, forced.remedy)
+    return GateRefusal(GateRule.RETAINED, text, forced.remedy)

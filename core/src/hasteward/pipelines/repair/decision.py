@@ -9,7 +9,7 @@ from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, TriageReport
 
 
-class Rule(StrEnum):
+class GateRule(StrEnum):
     """The gate that refused. The values are stable; they end the error's `code`."""
 
     UNDETERMINABLE = "undeterminable"
@@ -30,7 +30,7 @@ class Rule(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class RepairChoice:
     """A request that only a person may make. `text` says what it does to `target`, and what it gives up."""
 
     request: RepairRequest
@@ -40,20 +40,20 @@ class Choice:
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class GateRefusal:
     """A gate's refusal: the evidence, and the command that helps.
 
     If the user must decide, the hint names all `choices`.
     """
 
-    rule: Rule
+    rule: GateRule
     message: str
     hint: str
-    choices: tuple[Choice, ...] = ()
+    choices: tuple[RepairChoice, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class RepairDecision:
     """The members that a repair may treat.
 
     `skipped` has a message for each member that needs no repair, and `waiting` for each member that may
@@ -80,33 +80,33 @@ def has_branch(member: Assessment) -> bool:
     return member.branch is not None and not member.branch.empty
 
 
-def holdings(member: Assessment) -> str:
+def describe_data(member: Assessment) -> str:
     """Describe the data that would be lost if the member were overwritten."""
     if member.branch is None:
         return f"the data of {member.member}"
     return f"the branch of {member.member}, {member.branch.text}"
 
 
-def at_stake(report: TriageReport, member: Assessment) -> str:
+def describe_data_at_risk(report: TriageReport, member: Assessment) -> str:
     """Describe what overwriting the member would lose, also if its files are illegible."""
     if member.member in report.illegible:
         return f"whatever only {member.member} may have"
-    return holdings(member)
+    return describe_data(member)
 
 
-def listed(members: list[Assessment]) -> str:
+def format_members(members: list[Assessment]) -> str:
     """Format members as ``1 (pg-1), 2 (pg-2)``, with the numbers that the command line takes."""
     return ", ".join(f"{member.ordinal} ({member.member})" for member in members) or "none"
 
 
-def find_member(report: TriageReport, ordinal: int) -> Assessment | Refusal:
+def find_member(report: TriageReport, ordinal: int) -> Assessment | GateRefusal:
     """Return the member with this number, or a refusal that lists the existing members."""
     for member in report.assessments:
         if member.ordinal == ordinal:
             return member
-    known = listed([member for member in report.assessments if member.ordinal is not None])
-    return Refusal(
-        Rule.UNKNOWN_MEMBER,
+    known = format_members([member for member in report.assessments if member.ordinal is not None])
+    return GateRefusal(
+        GateRule.UNKNOWN_MEMBER,
         f"{report.cluster} has no member with the number {ordinal}; it has {known}",
         f"hasteward triage {report.cluster.flags}",
     )

@@ -9,13 +9,8 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Held, Overtaken, Refused
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.repair import CAPTURE, Record, Target
-from hasteward.kit.journal import StoredJournal, unfinished
-from hasteward.pipelines.repair.executor import (
-    RepairRun,
-    advance,
-    roll_back,
-    undo_steps,
-)
+from hasteward.kit.repair.journal import StoredJournal, load_journal
+from hasteward.pipelines.repair.executor import RepairRun, execute_treatment, roll_back, undo_steps
 
 
 def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: bool = False) -> Plan:
@@ -77,7 +72,7 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
         for index, record in enumerate(journal.records):
             if record.forward and not record.over:
                 with contextlib.suppress(Overtaken):  # it is undone below, and planned anew
-                    advance(run, journal.treatment(index))
+                    execute_treatment(run, journal.treatment(index))
         treated = tuple(record.target for record in journal.records if record.forward)
         undone = tuple(record.target for record in journal.records if record.backward)
         held = roll_back(run, journal, replans=True)
@@ -93,7 +88,7 @@ def _has_pending_capture(record: Record) -> bool:
 
 def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:
     """Read the journal again under the Lease. Raises Refused if its run was alive and has continued."""
-    current = unfinished(run.context, run.cluster)
+    current = load_journal(run.context, run.cluster)
     if current is None or current.records != journal.records:
         raise Refused(
             f"run {journal.run} has continued the repair of {run.cluster} in the meantime",

@@ -19,10 +19,10 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.repair import Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import TriageReport
-from hasteward.kit.journal import StoredJournal, StoredTreatment, start
-from hasteward.pipelines.approval import guarded
-from hasteward.pipelines.escrow import Escrow
-from hasteward.pipelines.triage import triage_once
+from hasteward.kit.repair.journal import StoredJournal, StoredTreatment, create_journal
+from hasteward.pipelines.backup.escrow import Escrow
+from hasteward.pipelines.common.approval import guarded
+from hasteward.pipelines.triage.run import triage_once
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, Direction, EngineContext, HealRequest
 from hasteward.ports.repository import Repository
@@ -60,7 +60,7 @@ class RepairRun:
         self.context = self.escrow.context = before
 
 
-def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> StoredJournal:
+def execute_plan(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> StoredJournal:
     """Execute the plan's treatments in turn, and then the acts that were postponed. Return the journal.
 
     `carried` is the journal of an earlier run of which only postponed acts and fences are left. This run
@@ -69,7 +69,7 @@ def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> St
     new = tuple(new_record(run, treatment) for treatment in plan.treatments)
     inherited = () if carried is None else _unfinished_records(carried)
     if carried is None:
-        journal = start(run.context, run.cluster, new)
+        journal = create_journal(run.context, run.cluster, new)
     else:
         journal = carried
         journal.under(run.context)
@@ -86,7 +86,7 @@ def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> St
 def _finish_postponed(run: RepairRun, treatment: StoredTreatment) -> None:
     """Execute the postponed acts of a treatment, now that all members have been treated."""
     try:
-        advance(run, treatment)
+        execute_treatment(run, treatment)
     except (HastewardError, KeyboardInterrupt) as error:
         report_unfinished(run, f"the repair of {treatment.record.target.member} is not finished", error)
         raise
@@ -139,7 +139,7 @@ def _heal(run: RepairRun, order: HealRequest) -> None:
     run.engine.require(Capability.HEAL).heal(context=run.context, cluster=run.cluster, order=order)
 
 
-def advance(run: RepairRun, treatment: StoredTreatment) -> None:
+def execute_treatment(run: RepairRun, treatment: StoredTreatment) -> None:
     """Have the engine execute a treatment. Raises RunFailed if it returns before all acts are done."""
     try:
         _heal(run, HealRequest(treatment, run.escrow))
@@ -165,7 +165,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
     treatment = journal.treatment(index)
     member = treatment.record.target.member
     try:
-        advance(run, treatment)
+        execute_treatment(run, treatment)
     except (HastewardError, KeyboardInterrupt) as error:
         barrier = treatment.record.point_of_no_return
         if barrier is not None:
@@ -173,7 +173,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
             report_unfinished(run, text, error)
             raise
         if held := roll_back(run, journal):
-            mention(held, error)
+            add_fence_to_error(held, error)
             raise
         changes = "the reversible" if isinstance(error, Overtaken) else "all"
         run.context.reporter.emit(StepDone("undo", f"{changes} changes to {member} were undone"))
@@ -184,7 +184,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
         raise
 
 
-def mention(held: Held, error: BaseException) -> None:
+def add_fence_to_error(held: Held, error: BaseException) -> None:
     """Add to the error that ends the run why a fence stays (`held`), and which command to run next."""
     if isinstance(error, HastewardError):
         error.message = f"{error.message}; {held.message}"

@@ -11,34 +11,39 @@ from dataclasses import replace
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, TriageReport
-from hasteward.pipelines.repair.choices import candidates, choice, decide_forced_relief, offered
+from hasteward.pipelines.repair.choices import (
+    candidate_requests,
+    decide_forced_relief,
+    describe_choice,
+    format_choices,
+)
 from hasteward.pipelines.repair.decision import (
-    Decision,
-    Refusal,
-    Rule,
-    at_stake,
+    GateRefusal,
+    GateRule,
+    RepairDecision,
+    describe_data,
+    describe_data_at_risk,
     find_member,
+    format_members,
     has_branch,
-    holdings,
-    listed,
     skips_capture,
     target_ordinal,
 )
 from hasteward.pipelines.repair.promotion import decide_blind_promotion, decide_promotion
 
 
-def decide(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+def decide(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal:
     """Return the members that the requested repair may touch, or the reason why it is refused."""
     if report.unrepaired:
         finding = next((diagnosis for diagnosis in report.diagnoses if diagnosis.remedy), None)
         hint = (
             f"triage has found: {finding.summary}\n{finding.remedy}" if finding else "there is nothing to do"
         )
-        return Refusal(Rule.UNSUPPORTED, report.unrepaired, hint)
+        return GateRefusal(GateRule.UNSUPPORTED, report.unrepaired, hint)
     return decide_forced_relief(report, request) or _decide_by_authority(report, request)
 
 
-def _decide_by_authority(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+def _decide_by_authority(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal:
     """Check what is known about the latest data, then decide on a promotion, all members or one member."""
     if report.authority is Authority.UNDETERMINABLE and report.illegible:
         return _decide_with_illegible(report, request)
@@ -55,7 +60,7 @@ def _decide_by_authority(report: TriageReport, request: RepairRequest) -> Decisi
 # --- the cluster ------------------------------------------------------------------------------------------
 
 
-def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | None:
+def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal | None:
     """Refuse the repair if the state of the whole cluster does not allow it; otherwise return None.
 
     If it is unknown which member has the latest data, nothing is allowed. If the members have diverged, the
@@ -65,34 +70,35 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | Non
     names_member = request.instance is not None or request.promote is not None
     match report.authority:
         case Authority.UNDETERMINABLE:
-            return Refusal(
-                Rule.UNDETERMINABLE,
+            return GateRefusal(
+                GateRule.UNDETERMINABLE,
                 f"{_waiting_prefix(report)}cannot tell which member has the latest data:"
                 f" {report.authority_reason}; --force does not override this",
                 f"hasteward repair {flags}" if all_recovering(report) else f"hasteward triage {flags} --deep",
             )
         case Authority.DIVERGED if not names_member:
             no_primary = "" if report.primaries else ", and none accepts writes"
-            refusal = Refusal(
-                Rule.DIVERGED,
+            refusal = GateRefusal(
+                GateRule.DIVERGED,
                 f"the members have diverged{no_primary}: {report.authority_reason}; choose whose data stays;"
                 " that of the others is captured first",
                 f"hasteward triage {flags} --deep",
             )
             return _with_choices(report, refusal)
         case Authority.LEADER_NOT_PRIMARY if not names_member:
-            return Refusal(
-                Rule.LEADER_NOT_PRIMARY,
+            return GateRefusal(
+                GateRule.LEADER_NOT_PRIMARY,
                 f"the latest data is not on the primary: {report.authority_reason};"
                 " promote the member that has it",
                 _promote_command(report),
             )
         case Authority.MAJORITY_LOST if request.instance is None or not request.force:
             survivors = _survivors(report)
-            return Refusal(
-                Rule.MAJORITY_LOST,
+            return GateRefusal(
+                GateRule.MAJORITY_LOST,
                 f"{report.authority_reason}; commits that only they had are lost, and their number is"
-                f" unknown; to continue without them, name the member to continue with: {listed(survivors)}",
+                " unknown; to continue without them, name the member to continue with:"
+                f" {format_members(survivors)}",
                 f"hasteward repair {flags} -i {survivors[0].ordinal} --force"
                 if survivors
                 else f"hasteward triage {flags} --deep",
@@ -120,14 +126,14 @@ def _waiting_prefix(report: TriageReport) -> str:
     return f"{'; '.join(waits)}; until then, "
 
 
-def _with_choices(report: TriageReport, refusal: Refusal) -> Refusal:
+def _with_choices(report: TriageReport, refusal: GateRefusal) -> GateRefusal:
     """Return the refusal with every forced repair that the gates would allow. No choice is preferred."""
     choices = []
-    for request in candidates(report):
+    for request in candidate_requests(report):
         decision = decide(report, request)
-        if isinstance(decision, Decision):
-            choices.append(choice(report, request, decision.targets[0]))
-    return replace(refusal, hint=offered(choices) or refusal.hint, choices=tuple(choices))
+        if isinstance(decision, RepairDecision):
+            choices.append(describe_choice(report, request, decision.targets[0]))
+    return replace(refusal, hint=format_choices(choices) or refusal.hint, choices=tuple(choices))
 
 
 def _promote_command(report: TriageReport) -> str:
@@ -146,7 +152,7 @@ def _survivors(report: TriageReport) -> list[Assessment]:
     return [member for member in report.assessments if member.remediation is Remediation.BOOTSTRAP]
 
 
-def _decide_all_members(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+def _decide_all_members(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal:
     """Decide a repair that names no member: each member gets the remediation that the triage recommends.
 
     If any volume is full, this run only frees space. A refusal for one member refuses the whole repair.
@@ -165,21 +171,21 @@ def _decide_all_members(report: TriageReport, request: RepairRequest) -> Decisio
                 waiting.append(f"waiting for {member.member}: {member.reason}")
             case Remediation.BOOTSTRAP if _all_stopped(report):
                 starter = _bootstrap_target(report, request, member)
-                if isinstance(starter, Refusal):
+                if isinstance(starter, GateRefusal):
                     return starter
                 targets.append(starter)
             case Remediation.BOOTSTRAP | Remediation.PROMOTE:
                 skipped.append(f"{member.member} starts the cluster anew only if the majority is lost")
             case Remediation.RESTART | Remediation.REWIND | Remediation.RESEED:
                 target = _checked_target(report, request, member, member.remediation)
-                if isinstance(target, Refusal):
+                if isinstance(target, GateRefusal):
                     return target
                 targets.append(target)
     # Restarts come first: the restarted members may be needed as donors for those that are overwritten. Then
     # those that are down: until they run, an operator may not recreate the pod of a member that we stop.
     down = {member.member for member in report.assessments if member.health is Health.DOWN}
     targets.sort(key=lambda target: (target.remediation.overwrites, target.member not in down))
-    return Decision(tuple(targets), tuple(skipped), tuple(waiting))
+    return RepairDecision(tuple(targets), tuple(skipped), tuple(waiting))
 
 
 def _skip_message(report: TriageReport, member: Assessment) -> str:
@@ -201,7 +207,7 @@ def _relief_target(member: Assessment) -> Target:
     return Target(member.member, target_ordinal(member), member.remediation, member.reason)
 
 
-def _decide_relief(report: TriageReport) -> Decision:
+def _decide_relief(report: TriageReport) -> RepairDecision:
     """Decide to free space on the full volumes, and to leave all other repairs to the next run.
 
     This includes the primary's volume, because the other members may need the primary to recover.
@@ -217,10 +223,12 @@ def _decide_relief(report: TriageReport) -> Decision:
                 waiting.append(
                     f"{member.member} is left to the next run, unless it recovers: {member.reason}"
                 )
-    return Decision(tuple(targets), (), tuple(waiting))
+    return RepairDecision(tuple(targets), (), tuple(waiting))
 
 
-def _bootstrap_target(report: TriageReport, request: RepairRequest, member: Assessment) -> Target | Refusal:
+def _bootstrap_target(
+    report: TriageReport, request: RepairRequest, member: Assessment
+) -> Target | GateRefusal:
     """Return the member as the target that bootstraps a stopped cluster.
 
     The other members join it, so the data that only they have is captured first. A request to skip that
@@ -228,9 +236,9 @@ def _bootstrap_target(report: TriageReport, request: RepairRequest, member: Asse
     """
     others = [other for other in report.assessments if other is not member and has_branch(other)]
     if others and skips_capture(request):
-        return Refusal(
-            Rule.UNCAPTURED,
-            f"{holdings(others[0])} exists nowhere else, so it is always captured before {member.member}"
+        return GateRefusal(
+            GateRule.UNCAPTURED,
+            f"{describe_data(others[0])} exists nowhere else, so it is always captured before {member.member}"
             " starts the cluster",
             "omit --no-escrow and --discard-branch",
         )
@@ -239,7 +247,7 @@ def _bootstrap_target(report: TriageReport, request: RepairRequest, member: Asse
         ordinal=target_ordinal(member),
         remediation=Remediation.BOOTSTRAP,
         reason=member.reason,
-        gives_up="; ".join(f"{holdings(other)}; captured first" for other in others),
+        gives_up="; ".join(f"{describe_data(other)}; captured first" for other in others),
         captures=tuple(other.member for other in others),
     )
 
@@ -247,7 +255,7 @@ def _bootstrap_target(report: TriageReport, request: RepairRequest, member: Asse
 # --- files that give no position --------------------------------------------------------------------------
 
 
-def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal:
     """Decide a repair when the files of some members do not show how recent their data is.
 
     No further reading would help, so the user may decide by naming a member with ``--force``. Nothing is
@@ -255,8 +263,8 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Deci
     """
     ordinal = request.instance if request.promote is None else request.promote
     if ordinal is None or not request.force:
-        refusal = Refusal(
-            Rule.UNDETERMINABLE,
+        refusal = GateRefusal(
+            GateRule.UNDETERMINABLE,
             f"cannot tell which member has the latest data: {report.authority_reason}; the files of"
             f" {', '.join(report.illegible)} give no position, so only you can decide, with --force; files"
             " are captured before they are overwritten",
@@ -264,11 +272,11 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Deci
         )
         return _with_choices(report, refusal)
     member = find_member(report, ordinal)
-    if isinstance(member, Refusal):
+    if isinstance(member, GateRefusal):
         return member
     if skips_capture(request):
-        return Refusal(
-            Rule.UNCAPTURED,
+        return GateRefusal(
+            GateRule.UNCAPTURED,
             f"nobody can tell what the files of {', '.join(report.illegible)} hold, so nothing is overwritten"
             " without a capture",
             "omit --no-escrow and --discard-branch",
@@ -276,12 +284,12 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Deci
     if request.promote is not None:
         return decide_blind_promotion(report, member)
     target = _target_despite_illegible(report, request, member)
-    return target if isinstance(target, Refusal) else Decision((target,))
+    return target if isinstance(target, GateRefusal) else RepairDecision((target,))
 
 
 def _target_despite_illegible(
     report: TriageReport, request: RepairRequest, member: Assessment
-) -> Target | Refusal:
+) -> Target | GateRefusal:
     """Return the member that the user has named as a target, while some members' files are illegible.
 
     A legible member keeps a remediation that is milder than a reseed. A member that is overwritten is always
@@ -292,27 +300,29 @@ def _target_despite_illegible(
         return _relief_target(member)
     is_mild = is_legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
     target = _checked_target(report, request, member, member.remediation if is_mild else Remediation.RESEED)
-    if isinstance(target, Refusal) or not target.remediation.overwrites or (is_legible and member.blank):
+    if isinstance(target, GateRefusal) or not target.remediation.overwrites or (is_legible and member.blank):
         return target
-    return replace(target, capture=True, gives_up=f"{at_stake(report, member)}; captured first")
+    return replace(target, capture=True, gives_up=f"{describe_data_at_risk(report, member)}; captured first")
 
 
 # --- one member -------------------------------------------------------------------------------------------
 
 
-def _decide_named_member(report: TriageReport, request: RepairRequest, ordinal: int) -> Decision | Refusal:
+def _decide_named_member(
+    report: TriageReport, request: RepairRequest, ordinal: int
+) -> RepairDecision | GateRefusal:
     """Decide the repair of the one member that the user has named with ``-i``."""
     member = find_member(report, ordinal)
-    if isinstance(member, Refusal):
+    if isinstance(member, GateRefusal):
         return member
     if report.authority is Authority.MAJORITY_LOST:
         return _decide_survivor(report, request, member)
     only_frees_space = member.remediation is Remediation.RELIEF
     if report.authority is Authority.DIVERGED and not request.force and not only_frees_space:
-        return Refusal(
-            Rule.DIVERGED,
+        return GateRefusal(
+            GateRule.DIVERGED,
             f"the members have diverged: {report.authority_reason};"
-            f" overwriting {member.member} discards {holdings(member)}",
+            f" overwriting {member.member} discards {describe_data(member)}",
             f"hasteward repair {report.cluster.flags} -i {ordinal} --force",
         )
     unforced = None if request.force else _decide_without_overwriting(member)
@@ -322,41 +332,43 @@ def _decide_named_member(report: TriageReport, request: RepairRequest, ordinal: 
     if remediation not in {Remediation.RESTART, Remediation.REWIND}:
         remediation = Remediation.RESEED  # it was named, and is unhealthy or --force was given
     target = _checked_target(report, request, member, remediation)
-    return target if isinstance(target, Refusal) else Decision((target,))
+    return target if isinstance(target, GateRefusal) else RepairDecision((target,))
 
 
-def _decide_without_overwriting(member: Assessment) -> Decision | None:
+def _decide_without_overwriting(member: Assessment) -> RepairDecision | None:
     """Decide for a member named without ``--force`` that only needs space or time, or is healthy.
 
     Return None for any other member, which has to pass the gates.
     """
     match member.remediation:
         case Remediation.RELIEF:
-            return Decision((_relief_target(member),))
+            return RepairDecision((_relief_target(member),))
         case Remediation.WAIT:
-            return Decision((), (), (f"waiting for {member.member}: {member.reason}",))
+            return RepairDecision((), (), (f"waiting for {member.member}: {member.reason}",))
         case Remediation.NONE if member.health is Health.HEALTHY:
-            return Decision((), (f"{member.member} is healthy; --force overwrites it anyway",))
+            return RepairDecision((), (f"{member.member} is healthy; --force overwrites it anyway",))
         case _:
             return None
 
 
-def _decide_survivor(report: TriageReport, request: RepairRequest, member: Assessment) -> Decision | Refusal:
+def _decide_survivor(
+    report: TriageReport, request: RepairRequest, member: Assessment
+) -> RepairDecision | GateRefusal:
     """Decide whether the named member may bootstrap a cluster that has lost its majority.
 
     It may if no remaining member has more data. The remaining data is always captured first.
     """
     survivors = _survivors(report)
     if member not in survivors:
-        return Refusal(
-            Rule.SURVIVOR,
+        return GateRefusal(
+            GateRule.SURVIVOR,
             f"{member.member} does not have the latest of the remaining data; name a member that has it,"
-            f" to continue with: {listed(survivors)}",
+            f" to continue with: {format_members(survivors)}",
             f"hasteward triage {report.cluster.flags}",
         )
     if skips_capture(request):
-        return Refusal(
-            Rule.UNCAPTURED,
+        return GateRefusal(
+            GateRule.UNCAPTURED,
             f"the remaining data of {report.cluster} exists nowhere else, so it is always captured first",
             "omit --no-escrow and --discard-branch",
         )
@@ -369,12 +381,12 @@ def _decide_survivor(report: TriageReport, request: RepairRequest, member: Asses
         capture=True,
         gives_up=lost,
     )
-    return Decision((target,))
+    return RepairDecision((target,))
 
 
 def _checked_target(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
-) -> Target | Refusal:
+) -> Target | GateRefusal:
     """Return the member as a target of `remediation`, or the refusal of the first gate that it fails.
 
     The target says whether the member's files are captured first, and which data is given up.
@@ -390,7 +402,7 @@ def _checked_target(
     gives_up = ""
     if loses_branch:
         fate = "NOT captured (--discard-branch)" if is_discarded else "captured first"
-        gives_up = f"{holdings(member)}; {fate}"
+        gives_up = f"{describe_data(member)}; {fate}"
     return Target(
         member=member.member,
         ordinal=target_ordinal(member),
@@ -403,7 +415,7 @@ def _checked_target(
 
 def _primary_gate(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Refuse to overwrite or restart the primary, because that would be a failover.
 
     The exception is a primary that the user has named, and whose role another member with the latest data
@@ -412,8 +424,8 @@ def _primary_gate(
     named = request.instance is not None and request.instance == member.ordinal
     if member.member not in report.primaries or (named and _can_switch_over(report, member.member)):
         return None
-    return Refusal(
-        Rule.PRIMARY,
+    return GateRefusal(
+        GateRule.PRIMARY,
         f"{member.member} is the primary or about to become it, so a repair never touches it ({remediation});"
         " --force does not override this",
         f"hasteward triage {report.cluster.flags} --deep",
@@ -428,7 +440,7 @@ def _can_switch_over(report: TriageReport, primary: str) -> bool:
 
 def _authority_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, remediation: Remediation
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Refuse to overwrite the only member with the latest data, even with ``--force``.
 
     If the latest data is not on the primary, the same holds for every member that has data which the primary
@@ -442,8 +454,8 @@ def _authority_gate(
     reason = (
         "is the only member with the latest data" if is_only_newest else "has data that the primary lacks"
     )
-    return Refusal(
-        Rule.AUTHORITY,
+    return GateRefusal(
+        GateRule.AUTHORITY,
         f"{member.member} {reason}, so it is never overwritten, even with --force; promote it instead",
         f"hasteward repair {report.cluster.flags} --promote {member.ordinal}"
         + (" --force" if report.illegible else ""),
@@ -463,13 +475,13 @@ def _primary_lacks_data(report: TriageReport, member: Assessment) -> bool:
 
 def _donor_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, remediation: Remediation
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Refuse to overwrite a member if there is no other healthy member to copy the data from."""
     others = [donor for donor in report.donors if donor != member.member]
     if not remediation.overwrites or others:
         return None
-    rule = Rule.ONLY_BRANCH if report.authority is Authority.DIVERGED else Rule.NO_DONOR
-    return Refusal(
+    rule = GateRule.ONLY_BRANCH if report.authority is Authority.DIVERGED else GateRule.NO_DONOR
+    return GateRefusal(
         rule,
         f"there is no healthy member that {member.member} could be copied from",
         f"hasteward triage {report.cluster.flags} --deep",
@@ -478,23 +490,23 @@ def _donor_gate(
 
 def _branch_gate(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Refuse to lose commits that only this member has, unless they are captured or explicitly discarded.
 
     A ``--discard-branch`` that names another member is refused too.
     """
     discarded = request.discard_branch
     if discarded is not None and discarded != member.ordinal:
-        return Refusal(
-            Rule.DISCARD_OTHER,
+        return GateRefusal(
+            GateRule.DISCARD_OTHER,
             f"--discard-branch names member {discarded}, but this repair is about {member.member}",
             f"hasteward repair {report.cluster.flags} -i {discarded} --discard-branch {discarded}",
         )
     loses_branch = remediation.overwrites and has_branch(member)
     if not loses_branch or request.escrow or discarded is not None:
         return None
-    return Refusal(
-        Rule.UNCAPTURED,
-        f"--no-escrow would lose {holdings(member)}, which no other member has",
+    return GateRefusal(
+        GateRule.UNCAPTURED,
+        f"--no-escrow would lose {describe_data(member)}, which no other member has",
         f"omit --no-escrow, or confirm the loss with --discard-branch {member.ordinal}",
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.kit.helperpod import end_helper
+from hasteward.kit.kubernetes.helper_pods import end_helper
 from hasteward.ports.context import EngineContext
 
 

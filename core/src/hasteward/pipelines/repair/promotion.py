@@ -9,35 +9,37 @@ from __future__ import annotations
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Remediation, TriageReport
 from hasteward.pipelines.repair.decision import (
-    Decision,
-    Refusal,
-    Rule,
-    at_stake,
+    GateRefusal,
+    GateRule,
+    RepairDecision,
+    describe_data,
+    describe_data_at_risk,
     find_member,
+    format_members,
     has_branch,
-    holdings,
-    listed,
     skips_capture,
     target_ordinal,
 )
 
 
-def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int) -> Decision | Refusal:
+def decide_promotion(
+    report: TriageReport, request: RepairRequest, ordinal: int
+) -> RepairDecision | GateRefusal:
     """Return the decision to promote member `ordinal`, or the reason why it is not promoted.
 
     The caller has already ruled out a report whose authority is undeterminable.
     """
     member = find_member(report, ordinal)
-    if isinstance(member, Refusal):
+    if isinstance(member, GateRefusal):
         return member
     if report.authority is Authority.PROVABLE and report.primaries:
-        return Decision((), (f"{report.primaries[0]} is the primary and has the latest data",))
+        return RepairDecision((), (f"{report.primaries[0]} is the primary and has the latest data",))
     others = _members_with_other_data(report, member)
     for gate in (_newest_gate, _choice_gate, _capture_gate):
         refusal = gate(report, request, member, others)
         if refusal is not None:
             return refusal
-    lost = "; ".join(holdings(other) for other in others)
+    lost = "; ".join(describe_data(other) for other in others)
     escrowed = _extra_captures(report, member, others) if request.escrow else []
     target = Target(
         member=member.member,
@@ -48,10 +50,10 @@ def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int)
         gives_up=f"{lost}; captured first" if lost else "",
         captures=tuple(other.member for other in others + escrowed),
     )
-    return Decision((target,))
+    return RepairDecision((target,))
 
 
-def decide_blind_promotion(report: TriageReport, member: Assessment) -> Decision | Refusal:
+def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDecision | GateRefusal:
     """Decide a forced promotion while the files of some members are illegible.
 
     A member that is known to be behind is still refused. Every other member is captured first, unless it is
@@ -70,7 +72,7 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> Decision
         return is_newest or other.blank
 
     others = [other for other in report.assessments if other is not member and not can_follow(other)]
-    lost = "; ".join(at_stake(report, other) for other in others)
+    lost = "; ".join(describe_data_at_risk(report, other) for other in others)
     target = Target(
         member=member.member,
         ordinal=target_ordinal(member),
@@ -80,7 +82,7 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> Decision
         gives_up=f"{lost}; captured first" if lost else "",
         captures=tuple(other.member for other in others + _extra_captures(report, member, others)),
     )
-    return Decision((target,))
+    return RepairDecision((target,))
 
 
 def _extra_captures(report: TriageReport, member: Assessment, captured: list[Assessment]) -> list[Assessment]:
@@ -103,7 +105,7 @@ def _members_with_other_data(report: TriageReport, member: Assessment) -> list[A
 
 def _newest_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, _others: list[Assessment]
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Refuse to promote a member without the latest data, even with ``--force``, unless the members
     diverged.
     """
@@ -112,15 +114,15 @@ def _newest_gate(
     return _not_newest(report, member)
 
 
-def _not_newest(report: TriageReport, member: Assessment) -> Refusal:
+def _not_newest(report: TriageReport, member: Assessment) -> GateRefusal:
     """Return the refusal to promote a member that is behind, which names the members with the latest data."""
     newest = [other for other in report.assessments if other.member in report.newest]
     flags = report.cluster.flags
     force = " --force" if report.illegible else ""
-    return Refusal(
-        Rule.NOT_NEWEST,
+    return GateRefusal(
+        GateRule.NOT_NEWEST,
         f"{member.member} does not have the latest data, so it is never promoted, even with --force;"
-        f" these have it: {listed(newest)}",
+        f" these have it: {format_members(newest)}",
         f"hasteward repair {flags} --promote {newest[0].ordinal}{force}"
         if newest
         else f"hasteward triage {flags} --deep",
@@ -129,7 +131,7 @@ def _not_newest(report: TriageReport, member: Assessment) -> Refusal:
 
 def _choice_gate(
     report: TriageReport, request: RepairRequest, member: Assessment, others: list[Assessment]
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Require ``--force`` for a promotion that decides whose data stays, because only the user can do that.
 
     This applies if the members have diverged, or if there is no primary and `others` have data that the
@@ -138,10 +140,10 @@ def _choice_gate(
     diverged = report.authority is Authority.DIVERGED
     if request.force or not (diverged or (others and not report.primaries)):
         return None
-    lost = "; ".join(holdings(other) for other in others) or "nothing that is known"
+    lost = "; ".join(describe_data(other) for other in others) or "nothing that is known"
     why = f"the members have diverged: {report.authority_reason}; " if diverged else ""
-    return Refusal(
-        Rule.DIVERGED,
+    return GateRefusal(
+        GateRule.DIVERGED,
         f"{why}promoting {member.member} gives up {lost}",
         f"hasteward repair {report.cluster.flags} --promote {member.ordinal} --force",
     )
@@ -149,13 +151,13 @@ def _choice_gate(
 
 def _capture_gate(
     _report: TriageReport, request: RepairRequest, member: Assessment, others: list[Assessment]
-) -> Refusal | None:
+) -> GateRefusal | None:
     """Refuse to skip the capture if `member` or any of the `others` has data that exists nowhere else."""
     with_branch = [candidate for candidate in (member, *others) if has_branch(candidate)]
     if not with_branch or not skips_capture(request):
         return None
-    return Refusal(
-        Rule.UNCAPTURED,
-        f"{holdings(with_branch[0])} exists nowhere else, so it is always captured before a promotion",
+    return GateRefusal(
+        GateRule.UNCAPTURED,
+        f"{describe_data(with_branch[0])} exists nowhere else, so it is always captured before a promotion",
         "omit --no-escrow and --discard-branch",
     )

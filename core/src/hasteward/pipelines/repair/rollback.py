@@ -8,9 +8,9 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.repair import RepairRequest
-from hasteward.kit.helperpod import left_helpers
-from hasteward.kit.journal import unfinished
-from hasteward.pipelines.approval import guarded
+from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
+from hasteward.kit.repair.journal import load_journal
+from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.repair.earlier_run import (
     leftover_plan,
     reread_journal,
@@ -50,10 +50,10 @@ def undo(
     fence protects data, unless `force` is set.
     """
     engine.require(Capability.HEAL)
-    journal = unfinished(context, cluster)
+    journal = load_journal(context, cluster)
     if journal is None:
         with guarded(context, lock=cluster) as leased:
-            done = offer_cleanup(leased, cluster, left_helpers(leased, cluster))
+            done = offer_cleanup(leased, cluster, abandoned_helpers(leased, cluster))
         return UndoResult("", (), dry_run=not done)
     if run and run != journal.run:
         raise InvalidInput(
@@ -69,7 +69,7 @@ def undo(
             code="undo.forward_only",
         )
     plan = leftover_plan(cluster, journal, only_back=True)
-    helper_pods = left_helpers(context, cluster)
+    helper_pods = abandoned_helpers(context, cluster)
     plan = replace(plan, steps=(*cleanup_steps(helper_pods), *plan.steps))
     if force:
         plan = replace(plan, notes=("--force: its fences are lifted even if that loses data",))

@@ -15,43 +15,51 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Held, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.repair import CAPTURE, HOLD, RepairPlan, RepairRequest, Target, Treatment, words
+from hasteward.domain.repair import (
+    CAPTURE,
+    HOLD,
+    RepairPlan,
+    RepairRequest,
+    Target,
+    Treatment,
+    describe_repair,
+)
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
-from hasteward.kit.helperpod import left_helpers
-from hasteward.kit.journal import StoredJournal, unfinished
-from hasteward.pipelines import escrow
-from hasteward.pipelines.escrow import Escrowed
-from hasteward.pipelines.repair.decision import Refusal, Rule
+from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
+from hasteward.kit.repair.journal import StoredJournal, load_journal
+from hasteward.pipelines.backup import escrow
+from hasteward.pipelines.backup.escrow import EscrowSnapshot
+from hasteward.pipelines.repair.admission import require_admission
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.earlier_run import (
     EarlierRun,
     finish_earlier_run,
 )
 from hasteward.pipelines.repair.executor import (
     RepairRun,
+    add_fence_to_error,
     close_journal,
-    mention,
+    execute_plan,
     postponed_steps,
     report_unfinished,
     roll_back,
-    treat,
     treat_member,
 )
-from hasteward.pipelines.repair.feasible import feasible
+from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.gates import all_recovering, decide
 from hasteward.pipelines.repair.helper_pods import delete_helpers, offer_cleanup
-from hasteward.pipelines.repair.needs import try_needs
-from hasteward.pipelines.repair.stopped import (
+from hasteward.pipelines.repair.offline_triage import (
     StoppedMembers,
-    continuation,
+    continued_record,
     describe_stop,
+    mark_hanging_illegible,
     members_stopped,
     plan_harmless_stop,
     plan_stop,
-    releases,
-    with_hanging,
+    release_acts,
 )
 from hasteward.pipelines.repair.watch import watch_plan, watch_recovery
-from hasteward.pipelines.triage import triage_once, triage_started
+from hasteward.pipelines.triage.run import triage_after_start, triage_once
 from hasteward.plugins import Engine
 from hasteward.ports.context import Approve, Depth, EngineContext
 from hasteward.ports.repository import Repository
@@ -78,7 +86,7 @@ class RepairResult:
     snapshots: tuple[str, ...] = ()
     settled: str = ""
     dry_run: bool = False
-    saved: tuple[Escrowed, ...] = ()
+    saved: tuple[EscrowSnapshot, ...] = ()
     finished: tuple[Target, ...] = ()
     undone: tuple[Target, ...] = ()
     settled_job: str = ""
@@ -91,7 +99,7 @@ class RepairResult:
 
 
 def _final_result(
-    result: RepairResult, after: TriageReport, targets: tuple[Target, ...], saved: list[Escrowed]
+    result: RepairResult, after: TriageReport, targets: tuple[Target, ...], saved: list[EscrowSnapshot]
 ) -> RepairResult:
     """Return `result` completed with the final report, the treated members and the saved snapshots."""
     snapshots = tuple(escrowed.snapshot for escrowed in saved)
@@ -117,7 +125,7 @@ def repair(
         engine.require(capability)
     context = replace(context, depth=max(context.depth, Depth.DEEP))
     run = RepairRun(engine, context, cluster, repository, request)
-    journal = unfinished(context, cluster)
+    journal = load_journal(context, cluster)
     if journal is None:
         # Report a bad repository before a long triage. A resumed repair is not held up by this check.
         if repository is not None and not open_on_demand:
@@ -177,7 +185,7 @@ def _triage_started(run: RepairRun, enough: Callable[[TriageReport], bool] = lam
 
     The first wait ends early if `enough` accepts a report.
     """
-    return _wait_for_recovery(run, triage_started(run.engine, run.context, run.cluster, enough))
+    return _wait_for_recovery(run, triage_after_start(run.engine, run.context, run.cluster, enough))
 
 
 def _triage_and_repair(run: RepairRun, *, after_earlier_run: bool = False) -> RepairResult:
@@ -231,7 +239,7 @@ def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
     plan = _stop_plan(run, before)
     if not plan.treatments:
         return _plan_and_run(run, None, before)
-    try_needs(context, run.cluster, plan)
+    require_admission(context, run.cluster, plan)
     last_step = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
     with run.guarded():
         if not run.context.approve(describe_stop(run.cluster, plan, last_step)):
@@ -246,7 +254,9 @@ def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
         return result
     if stopped.stays:
         return _plan_and_run(run, stopped.journal, stopped.report, stopped.stays)
-    return _plan_and_run(run, None, with_hanging(_triage_started(run), stopped.report, stopped.members))
+    return _plan_and_run(
+        run, None, mark_hanging_illegible(_triage_started(run), stopped.report, stopped.members)
+    )
 
 
 def _start_from_stopped(
@@ -264,20 +274,22 @@ def _start_from_stopped(
     if report.primaries or may_learn_more or len(records) > 1:
         return None
     decision = decide(report, run.request)
-    if isinstance(decision, Refusal):
-        decision = feasible(run.engine, run.context, report, decision)
+    if isinstance(decision, GateRefusal):
+        decision = with_feasible_choices(run.engine, run.context, report, decision)
         hints = (_with_stop(line, harmless=harmless) for line in decision.hint.splitlines())
-        raise refused(replace(decision, hint="\n".join(hints)))
+        raise refusal_error(replace(decision, hint="\n".join(hints)))
     starts = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
     if len(decision.targets) != 1 or decision.targets[0].remediation not in starts:
         return None
     plan = _checked_plan(run, report, decision.targets)
     result = RepairResult(report, None, skipped=decision.skipped, waiting=decision.waiting)
-    release_steps = tuple(Step(act.text, act.reversal) for act in releases(records[0]))
-    if not approve(words(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=release_steps)):
+    release_steps = tuple(Step(act.text, act.reversal) for act in release_acts(records[0]))
+    if not approve(
+        describe_repair(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=release_steps)
+    ):
         return replace(result, dry_run=True)
     stopped.continued = True
-    stopped.journal.set((continuation(records[0], plan.treatments[0]),))
+    stopped.journal.set((continued_record(records[0], plan.treatments[0]),))
     treat_member(run, stopped.journal, 0)
     after = _conclude(run, stopped.journal)
     return _final_result(result, after, decision.targets, run.escrow.snapshots)
@@ -303,18 +315,18 @@ def _plan_and_run(
     """
     with run.guarded():
         decision = decide(before, run.request)
-        if isinstance(decision, Refusal):
-            error = refused(feasible(run.engine, run.context, before, decision))
+        if isinstance(decision, GateRefusal):
+            error = refusal_error(with_feasible_choices(run.engine, run.context, before, decision))
             if held:
-                mention(held, error)
+                add_fence_to_error(held, error)
             raise error
         result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
-        helper_pods = left_helpers(run.context, run.cluster)
+        helper_pods = abandoned_helpers(run.context, run.cluster)
         if not decision.targets and carried is None:
             is_clean = offer_cleanup(run.context, run.cluster, helper_pods)
             return replace(result, dry_run=not is_clean)
         plan = _checked_plan(run, before, decision.targets)
-        escrow_steps = escrow.steps(
+        escrow_steps = escrow.plan_steps(
             run.engine,
             run.cluster,
             decision.targets,
@@ -323,12 +335,14 @@ def _plan_and_run(
         )
         plan = replace(plan, waits=(*plan.waits, *decision.waiting))
         title = f"repair {run.cluster.namespace}/{run.cluster.name}"
-        if not run.context.approve(words(title, plan, before=escrow_steps, after=postponed_steps(carried))):
+        if not run.context.approve(
+            describe_repair(title, plan, before=escrow_steps, after=postponed_steps(carried))
+        ):
             return replace(result, dry_run=True)
         run.engine.require(Capability.HEAL)
         delete_helpers(run.context, run.cluster, helper_pods)
         _save_escrow(run, before, decision.targets, wanted=bool(escrow_steps))
-        after = _conclude(run, treat(run, plan, carried))
+        after = _conclude(run, execute_plan(run, plan, carried))
     return _final_result(result, after, decision.targets, run.escrow.snapshots)
 
 
@@ -337,7 +351,7 @@ def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | 
     with run.guarded():
         if not run.context.approve(Plan(f"finish what run {carried.run} began", postponed_steps(carried))):
             return None
-        return _conclude(run, treat(run, RepairPlan(()), carried))
+        return _conclude(run, execute_plan(run, RepairPlan(()), carried))
 
 
 def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
@@ -369,7 +383,7 @@ def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, .
     _check_plan(plan, targets)
     if run.request.escrow and any(map(_may_save, targets)):
         run.escrow.require()
-    try_needs(run.context, run.cluster, plan)
+    require_admission(run.context, run.cluster, plan)
     return plan
 
 
@@ -382,9 +396,9 @@ def _may_save(target: Target) -> bool:
     return changes or target.capture or bool(target.captures)
 
 
-def refused(refusal: Refusal) -> HastewardError:
+def refusal_error(refusal: GateRefusal) -> HastewardError:
     """Return the error to raise for a gate's refusal."""
-    kind = InvalidInput if refusal.rule is Rule.UNKNOWN_MEMBER else Refused
+    kind = InvalidInput if refusal.rule is GateRule.UNKNOWN_MEMBER else Refused
     return kind(refusal.message, hint=refusal.hint, code=f"gate.{refusal.rule}")
 
 

@@ -9,7 +9,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RepairRequest, Target
-from hasteward.kit.journal import StoredJournal, unfinished
+from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.pipelines.repair.earlier_run import reread_journal
 from hasteward.pipelines.repair.executor import RepairRun, roll_back, undo_steps
 from hasteward.plugins import Engine
@@ -36,7 +36,7 @@ def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Unpa
     The repair is undone. If it is past its point of no return, the engine only ends its pause. Raises Held if
     a fence protects data, and Refused if a treatment needs its pause until it is finished.
     """
-    journal = unfinished(context, cluster)
+    journal = load_journal(context, cluster)
     if journal is None:
         return UnpauseResult()
     run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))

@@ -19,8 +19,8 @@ from hasteward.testing.conformance.comparison import ComparisonConformance
 from hasteward.testing.conformance.discover import ChecksConformance, DiscoverConformance
 from hasteward.testing.conformance.drill import DrillConformance
 from hasteward.testing.conformance.dump import DumpConformance
-from hasteward.testing.conformance.elsewhere import ElsewhereConformance
 from hasteward.testing.conformance.extract import ExtractConformance
+from hasteward.testing.conformance.features import ElsewhereConformance
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.conformance.identify import IdentifyConformance
 from hasteward.testing.conformance.info import InfoConformance

@@ -11,8 +11,8 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 from hasteward.pipelines.compare.context import comparison_context
 from hasteward.pipelines.compare.parameters import compares_rows
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.sections import StoredSections
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.testing.conformance.base import Conformance, everything
 from hasteward.testing.toy.compare import MemorySink

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from hasteward.domain.backups.inventory import DumpObject, differences
 from hasteward.domain.capability import Capability
-from hasteward.domain.inventory import DumpObject, differences
-from hasteward.domain.snapshot import SnapshotEntry
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.plugins import Engine
 from hasteward.ports.drill import Inventory
 from hasteward.ports.kubernetes import PODS, PodRef

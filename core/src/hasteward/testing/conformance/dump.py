@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from hasteward.domain.capability import Capability, Supported, Unsupported
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.manifest import covers
-from hasteward.domain.snapshot import SnapshotEntry
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.sections import StoredSections
+from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.manifest import covers
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.testing.conformance.base import Conformance, everything
 from hasteward.testing.faults import Killed

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from hasteward.domain.capability import Capability
-from hasteward.domain.snapshot import SnapshotEntry
-from hasteward.pipelines.dump_choice import REASON
-from hasteward.pipelines.extract import extract
+from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.pipelines.extract.run import extract
+from hasteward.pipelines.snapshots.dump_choice import EXTRACT_REASON
 from hasteward.plugins import Engine
 from hasteward.testing.conformance.base import Attempt, Conformance, everything
 from hasteward.testing.conformance.scratch import State, changes, created, state_of
@@ -28,7 +28,7 @@ class ExtractConformance(Conformance):
 
     def _extract(self, engine: Engine, world: World) -> SnapshotEntry | None:
         """Turn the world's only capture into a dump, and return the dump's entry; None in a dry run."""
-        (capture,) = [entry for entry in world.proven() if entry.snapshot.tags.reason != REASON]
+        (capture,) = [entry for entry in world.proven() if entry.snapshot.tags.reason != EXTRACT_REASON]
         return extract(engine, world.context(), world.cluster, world.repository, capture)
 
     def test_a_dump_of_captured_files_is_proven_and_passes_for_no_newer_than_they_are(self) -> None:
@@ -104,7 +104,7 @@ def _problems_of(attempt: Attempt, before: State, full_dump: bytes) -> list[str]
     """
     world = attempt.world
     problems = [attempt.wrong_end] if attempt.wrong_end else []
-    dumps = [entry.snapshot for entry in world.proven() if entry.snapshot.tags.reason == REASON]
+    dumps = [entry.snapshot for entry in world.proven() if entry.snapshot.tags.reason == EXTRACT_REASON]
     if any(world.repository.files[dump.id] != full_dump for dump in dumps):
         problems.append("a dump counts that is not whole")
     if attempt.error is None and len(dumps) != 1:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.identity import Identity
-from hasteward.pipelines.owner import identify
+from hasteward.domain.snapshots.identity import Identity
+from hasteward.pipelines.snapshots.ownership import identify
 from hasteward.plugins import Engine
 from hasteward.testing.conformance.base import Conformance, failed_calls, lost_streams
 from hasteward.testing.world import World

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError
-from hasteward.pipelines.native import NativeResult, native_backup
+from hasteward.pipelines.backup.native import NativeResult, native_backup
 from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import LEASES
 from hasteward.testing.conformance.base import Conformance, everything

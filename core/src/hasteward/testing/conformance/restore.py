@@ -8,8 +8,8 @@ import pytest
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, Refused
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.sections import StoredSections
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
 from hasteward.testing.conformance.base import Conformance, everything, kills

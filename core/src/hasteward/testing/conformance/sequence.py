@@ -10,11 +10,11 @@ import pytest
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused
-from hasteward.domain.kept import KeptData, Unwanted
 from hasteward.domain.plan import Plan
-from hasteward.pipelines.kept import discard, list_kept
-from hasteward.pipelines.restore import RestoreParameters, restore
-from hasteward.pipelines.undo import undo
+from hasteward.domain.restore.kept_data import KeptData, Unwanted
+from hasteward.pipelines.discard.run import discard, list_kept
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.undo.run import undo
 from hasteward.plugins import Engine, OptionalHook
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.testing.conformance.base import Conformance, kills

@@ -6,7 +6,7 @@ from collections import Counter
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.ports.comparison import ComparedTable, CompareOptions, RowComparison, RowCounts
-from hasteward.testing.toy.parts import require_known, tables_of
+from hasteward.testing.toy.tables import require_known, tables_of
 
 
 class MemorySink:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from hasteward.domain.inventory import DumpObject
-from hasteward.kit.streaming import upload
+from hasteward.domain.backups.inventory import DumpObject
+from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, RestoreOutcome, RestoreSource
 from hasteward.ports.drill import Inventory
 from hasteward.ports.host import Place

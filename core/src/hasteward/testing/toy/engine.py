@@ -13,22 +13,22 @@ from hasteward.domain.check import Check
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Event, Warned
-from hasteward.domain.identity import Identity
-from hasteward.domain.kept import KeptData, require_listed
-from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.reading import Known, Reading
 from hasteward.domain.repair import RepairPlan, Target, Treatment
 from hasteward.domain.report import Diagnosis, Health, Remediation, TriageReport
-from hasteward.domain.selection import Selection
+from hasteward.domain.restore.kept_data import KeptData, require_listed
+from hasteward.domain.snapshots.identity import Identity
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.hookspecs import EngineSpec, hookimpl
-from hasteward.kit.clusters import list_clusters
-from hasteward.kit.drill import ServerKind, in_a_pod
-from hasteward.kit.helperpod import Helper, helper_pod
-from hasteward.kit.scratch import ScratchLocation
-from hasteward.kit.sections import SectionWriter
-from hasteward.kit.steps import walk
-from hasteward.kit.streaming import upload
+from hasteward.kit.kubernetes.discovery import list_clusters
+from hasteward.kit.kubernetes.helper_pods import Helper, helper_pod
+from hasteward.kit.processes.sections import SectionWriter
+from hasteward.kit.processes.streaming import upload
+from hasteward.kit.repair.steps import walk
+from hasteward.kit.scratch.drill import ServerKind, in_a_pod
+from hasteward.kit.scratch.folder import ScratchLocation
 from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.ports.context import (
     DumpOptions,
@@ -52,10 +52,10 @@ from hasteward.streams.proof import Algorithm
 from hasteward.testing.toy.compare import MemorySink, compare_dumps
 from hasteward.testing.toy.drill import ToyScratch
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell
-from hasteward.testing.toy.kept import approved, list_kept, read_restores, undoable
-from hasteward.testing.toy.parts import COPY, DATABASE, copies, one_table, require_known, tables_of
+from hasteward.testing.toy.kept_data import approved, list_kept, read_restores, undoable
 from hasteward.testing.toy.recover import replayed
 from hasteward.testing.toy.servers import END, ROWS
+from hasteward.testing.toy.tables import COPY, DATABASE, copies, one_table, require_known, tables_of
 from hasteward.testing.toy.triage import collect, fences, judge, pod
 
 #: the custom resources that declare a cluster and request a backup

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from hasteward.domain.errors import Refused
-from hasteward.kit.sections import SectionWriter
+from hasteward.kit.processes.sections import SectionWriter
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext
 from hasteward.ports.recovery import KeptServer, LastCommit, RecoveryTarget
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.toy.parts import DATABASE, require_known
+from hasteward.testing.toy.tables import DATABASE, require_known
 
 
 @dataclass(frozen=True, slots=True)

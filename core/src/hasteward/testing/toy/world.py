@@ -8,8 +8,8 @@ from typing import Any, Self
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.hookspecs import EngineSpec
-from hasteward.kit.sections import SectionWriter
-from hasteward.pipelines.escrow import Escrow
+from hasteward.kit.processes.sections import SectionWriter
+from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.context import DumpProof, DumpSink
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef, Resource
 from hasteward.streams.proof import Algorithm
@@ -18,8 +18,8 @@ from hasteward.testing.host import FakeHost
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import BOXES, ToyEngine
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT
-from hasteward.testing.toy.parts import DATABASE, copies, tables_of
 from hasteward.testing.toy.servers import END, ROWS, ToyServers
+from hasteward.testing.toy.tables import DATABASE, copies, tables_of
 from hasteward.testing.toy.triage import FENCES, GARBLED
 from hasteward.testing.world import Picture, World
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 
 from hasteward import Assessment, Authority, Health, Known, Remediation
 from hasteward_cnpg.analyse.authority import (
+    AuthorityDecision,
     OpenQuestion,
     Standing,
     Uncertainty,
-    Verdict,
     accepting_writes,
     cluster_of,
-    judge,
+    decide_authority,
     reference_of,
 )
 from hasteward_cnpg.analyse.grace import recovery_reason
@@ -72,7 +72,7 @@ def analyse(
     current_primary = "" if cluster is None else cluster.current_primary
     primary = next((member for member in accepting_writes(evidence) if member.name == current_primary), None)
     designated = _designated_primary(evidence) if primary is None else None
-    decision = judge(evidence)
+    decision = decide_authority(evidence)
     assessments = tuple(
         assess(evidence, member, primary or designated, decision, lag_bytes=lag_bytes, patience=patience)
         for member in evidence.members
@@ -105,7 +105,7 @@ def _designated_primary(evidence: Evidence) -> MemberEvidence | None:
 
 
 def _recovering_members(
-    evidence: Evidence, decision: Verdict, assessments: tuple[Assessment, ...]
+    evidence: Evidence, decision: AuthorityDecision, assessments: tuple[Assessment, ...]
 ) -> dict[str, str]:
     """Return the unhealthy members that may recover without a repair, each with the reason.
 

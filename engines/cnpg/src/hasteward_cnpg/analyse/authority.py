@@ -25,7 +25,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.lineage import Relation, compare
-from hasteward_cnpg.facts.server import not_following, streams_damaged
+from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_following
 
 
 class Uncertainty(StrEnum):
@@ -84,7 +84,7 @@ CONTAINED = frozenset({Standing.COMPLETE, Standing.BEHIND, Standing.WITHOUT_COMM
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class AuthorityDecision:
     """The decision which members have the latest data, with the standing of each member."""
 
     authority: Authority
@@ -126,10 +126,10 @@ def follows(member: MemberEvidence, reference: MemberEvidence) -> bool:
     if not isinstance(member.server, Known) or not isinstance(reference.server, Known):
         return False
     server = member.server.value
-    return server.in_recovery and not not_following(server, reference.server.value)
+    return server.in_recovery and not why_not_following(server, reference.server.value)
 
 
-def needs_comparison(member: MemberEvidence, reference: MemberEvidence) -> Relation | None:
+def fork_to_compare(member: MemberEvidence, reference: MemberEvidence) -> Relation | None:
     """Return where the histories of two members fork, if their WAL has to be compared.
 
     Return None if a comparison is needless (the member is the reference, or streams from it) or impossible
@@ -161,7 +161,7 @@ class _MemberResult:
     lacks: Branch | None = None
 
 
-def judge(evidence: Evidence) -> Verdict:
+def decide_authority(evidence: Evidence) -> AuthorityDecision:
     """Compare every member with the primary that the Cluster names, and decide who has the latest data."""
     open_questions = [*_inventory_questions(evidence), *_switchover_questions(evidence)]
     reference = reference_of(evidence)
@@ -270,7 +270,7 @@ def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _
     """
     if not isinstance(reference.server, Known):
         return None
-    if streams_damaged(member, reference.server.value):
+    if is_damaged_but_streaming(member, reference.server.value):
         return _MemberResult(Standing.BEHIND)
     if not isinstance(member.server, Known) or not follows(member, reference):
         return None
@@ -413,7 +413,7 @@ def _decide(
     reference: MemberEvidence | None,
     results: Mapping[str, _MemberResult],
     questions: list[OpenQuestion],
-) -> Verdict:
+) -> AuthorityDecision:
     """Combine the members' comparisons and the open questions into the decision who has the latest data.
 
     Any unknown fact makes the decision undeterminable. If only illegible members are in doubt, the decision
@@ -443,7 +443,7 @@ def _decide(
         reason = f"the Cluster names {reference.name}, and no other member has a commit that it lacks"
     else:
         reason = "; ".join(question.text for question in questions if question.kind in _PRIMARY_LACKS_COMMITS)
-    return Verdict(authority, reason, tuple(questions), standing, branches, newest, illegible)
+    return AuthorityDecision(authority, reason, tuple(questions), standing, branches, newest, illegible)
 
 
 def _split_brain_questions(evidence: Evidence) -> list[OpenQuestion]:

@@ -85,7 +85,7 @@ def _recent_pod_start(pod: PodFacts) -> str:
     return ""
 
 
-def in_transition(evidence: Evidence) -> tuple[MemberEvidence, ...]:
+def members_in_transition(evidence: Evidence) -> tuple[MemberEvidence, ...]:
     """Return the members in a state that is normal for a moment: no pod yet, or a standby that reconnects.
 
     Reading them again a little later shows whether the state lasts.
@@ -97,7 +97,7 @@ def in_transition(evidence: Evidence) -> tuple[MemberEvidence, ...]:
     return tuple(member for member in evidence.members if _is_in_transition(member, cluster, reference))
 
 
-def source_disconnected(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+def is_source_disconnected(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
     """Return whether the member is a replica cluster's designated primary that should stream but does not.
 
     The WAL receiver stays connected to an idle source, so the age of the last transaction does not count.
@@ -114,7 +114,7 @@ def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: 
     if member.seeding or cluster.is_fenced(member.name) or member.troubles:
         return False
     if member is reference:
-        return source_disconnected(member, cluster) and not member.advancing
+        return is_source_disconnected(member, cluster) and not member.advancing
     if not isinstance(member.server, Known):
         return isinstance(member.pod, Absent) and not isinstance(member.claim, Absent)
     server = member.server.value
@@ -123,7 +123,7 @@ def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: 
     return not_streaming and isinstance(reference.server, Known) and not member.advancing
 
 
-def advanced(before: MemberEvidence | None, now: MemberEvidence) -> bool:
+def has_advanced(before: MemberEvidence | None, now: MemberEvidence) -> bool:
     """Return whether a standby without a WAL receiver has replayed WAL between two readings."""
     if before is None or not isinstance(before.server, Known) or not isinstance(now.server, Known):
         return False

@@ -14,8 +14,14 @@ from hasteward import (
     Unread,
     why_not,
 )
-from hasteward_cnpg.analyse.authority import Standing, Verdict, cluster_of, needs_comparison, reference_of
-from hasteward_cnpg.analyse.grace import recovery_reason, source_disconnected
+from hasteward_cnpg.analyse.authority import (
+    AuthorityDecision,
+    Standing,
+    cluster_of,
+    fork_to_compare,
+    reference_of,
+)
+from hasteward_cnpg.analyse.grace import is_source_disconnected, recovery_reason
 from hasteward_cnpg.analyse.promotion import better_candidate
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, is_lost
 from hasteward_cnpg.analyse.remedy import remediation as remedy
@@ -33,7 +39,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.names import ordinal_of
-from hasteward_cnpg.facts.server import not_following, streams_damaged
+from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_following
 
 #: a member with one of these standings has WAL that the reference lacks
 _HAS_OWN_WAL = frozenset({Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED})
@@ -43,7 +49,7 @@ def assess(
     evidence: Evidence,
     member: MemberEvidence,
     primary: MemberEvidence | None,
-    decision: Verdict,
+    decision: AuthorityDecision,
     *,
     lag_bytes: int,
     patience: float,
@@ -70,7 +76,9 @@ def assess(
         # a second writable server, or a standby on another timeline: neither streams from the primary
         health = Health.NOT_STREAMING
         missing = ()
-    is_cut_off = cluster is not None and not cluster.source_archives and source_disconnected(member, cluster)
+    is_cut_off = (
+        cluster is not None and not cluster.source_archives and is_source_disconnected(member, cluster)
+    )
     if is_cut_off and health is Health.HEALTHY:
         health = Health.NOT_STREAMING
     if health is not Health.HEALTHY and member.last_error:
@@ -119,7 +127,7 @@ def readable_when_stopped(
         for member in evidence.members
         if member.name not in primaries
         and (not cluster.is_fenced(member.name) or IN_USE in why_not(member.files))
-        and not (primary_server is not None and streams_damaged(member, primary_server))
+        and not (primary_server is not None and is_damaged_but_streaming(member, primary_server))
         and _is_running_but_unreadable(member, patience)
         and not recovery_reason(member, cluster, primary_server)
     )
@@ -279,7 +287,7 @@ def _standby_health(
     lag = None if primary is None else _lag(name, server, primary)
     if missing or primary is None or lag is None:
         return _HealthResult(Health.UNDETERMINABLE, evidence, missing=(missing,))
-    obstacle = not_following(server, primary)
+    obstacle = why_not_following(server, primary)
     if obstacle:
         return _HealthResult(Health.NOT_STREAMING, (*evidence, obstacle))
     health = Health.LAGGING if lag > lag_bytes else Health.HEALTHY
@@ -362,7 +370,7 @@ def _history_details(
     if reference is not None and standing in {Standing.REFERENCE, Standing.COMPLETE, Standing.BEHIND}:
         return {"follows": reference.name}
     relation = (
-        needs_comparison(member, reference) if standing in _HAS_OWN_WAL and reference is not None else None
+        fork_to_compare(member, reference) if standing in _HAS_OWN_WAL and reference is not None else None
     )
     return {"fork": str(relation.fork)} if relation is not None else {}
 

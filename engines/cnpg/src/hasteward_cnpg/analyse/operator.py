@@ -37,7 +37,7 @@ def _why_unhealthy(member: MemberEvidence) -> str:
             return ""
 
 
-def fences_in_the_way(evidence: Evidence, name: str) -> tuple[str, ...]:
+def blocking_fences(evidence: Evidence, name: str) -> tuple[str, ...]:
     """Return the other fenced members that keep the operator from creating a pod for the member `name`.
 
     The operator creates no pod until the existing pods are ready, which a fenced pod is not.

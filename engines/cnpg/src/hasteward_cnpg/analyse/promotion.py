@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from hasteward import Authority, Known, Unread
-from hasteward_cnpg.analyse.authority import CONTAINED, Verdict, follows, reference_of
+from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, follows, reference_of
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble
 from hasteward_cnpg.facts.lineage import compare
 
@@ -13,7 +13,7 @@ from hasteward_cnpg.facts.lineage import compare
 UNRECOVERABLE_DAMAGE = frozenset({Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT})
 
 
-def not_promotable(decision: Verdict, member: str, captures: Collection[str]) -> str:
+def why_not_promotable(decision: AuthorityDecision, member: str, captures: Collection[str]) -> str:
     """Return why promoting the member would lose commits; "" if it would not.
 
     `captures` are the members whose data is saved before the promotion, so that their commits are not lost.
@@ -33,7 +33,7 @@ def not_promotable(decision: Verdict, member: str, captures: Collection[str]) ->
     return "; ".join(lost)
 
 
-def _why_unsafe_with_illegible(decision: Verdict, member: str, captures: Collection[str]) -> str:
+def _why_unsafe_with_illegible(decision: AuthorityDecision, member: str, captures: Collection[str]) -> str:
     """Return why promoting `member` may lose commits while some members are illegible; "" if it cannot.
 
     An illegible member cannot be compared with the others. So every member that is not proven to have no
@@ -48,7 +48,7 @@ def _why_unsafe_with_illegible(decision: Verdict, member: str, captures: Collect
     return f"{uncaptured} may have commits that would be lost: {decision.reason}"
 
 
-def better_candidate(evidence: Evidence, decision: Verdict, standby: MemberEvidence) -> str:
+def better_candidate(evidence: Evidence, decision: AuthorityDecision, standby: MemberEvidence) -> str:
     """Return the name of a promotable member whose WAL continues the WAL of `standby`; "" if there is none.
 
     No candidate is named for a member that wrote its own WAL, because members that were promoted separately

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from hasteward import Absent, Assessment, Health, Known, Reading, Remediation, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing
-from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, recovery_reason, source_disconnected
+from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, is_source_disconnected, recovery_reason
 from hasteward_cnpg.evidence import (
     ClaimState,
     ClusterFacts,
@@ -21,7 +21,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
 )
 from hasteward_cnpg.facts.names import ordinal_of
-from hasteward_cnpg.facts.server import commits_need, not_following
+from hasteward_cnpg.facts.server import is_needed_for_commits, why_not_following
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ def is_lost(claim: Reading[ClaimState]) -> bool:
             return False
 
 
-def full_volume(member: MemberEvidence) -> str:
+def describe_full_volume(member: MemberEvidence) -> str:
     """Return the message that a volume of the member is full, with the Cluster's field to enlarge if
     known.
     """
@@ -110,11 +110,13 @@ def remediation(
     if health is Health.LAGGING:
         return Remedy(Remediation.WAIT, "it streams and is replaying WAL")
     needed = _NO_REMEDY
-    if not streams(member, primary):
+    if not is_streaming(member, primary):
         needed = _needed_remedy(member, health, standing, cluster, primary, patience=patience)
     if why_manual := _why_not_automatic(member, needed, cluster, primary):
         return Remedy(Remediation.NONE, why_manual)
-    why_useless = restart_useless(member, patience) if needed.remediation is Remediation.RESTART else ""
+    why_useless = (
+        why_restart_is_useless(member, patience) if needed.remediation is Remediation.RESTART else ""
+    )
     if not why_useless:
         return needed
     reason = (
@@ -138,18 +140,18 @@ def _remedy_without_repair(
     """Return NONE or WAIT for a member that must not be repaired: it is healthy, or may have the latest
     data.
     """
-    if health is Health.NOT_STREAMING and source_disconnected(member, cluster):
+    if health is Health.NOT_STREAMING and is_source_disconnected(member, cluster):
         return Remedy(Remediation.NONE, "it receives nothing from its source, which no repair can change")
     is_down_and_unknown = health is Health.DOWN and standing is Standing.UNKNOWN
     why_recovering = recovery_reason(member, cluster, primary) if is_down_and_unknown else ""
     return Remedy(Remediation.WAIT, why_recovering) if why_recovering else _NO_REMEDY
 
 
-def streams(member: MemberEvidence, primary: ServerFacts | None) -> bool:
+def is_streaming(member: MemberEvidence, primary: ServerFacts | None) -> bool:
     """Return whether the member streams from the primary. Then it is left alone, whatever else is unknown."""
     if not isinstance(member.server, Known) or primary is None or not member.server.value.in_recovery:
         return False
-    return not not_following(member.server.value, primary)
+    return not why_not_following(member.server.value, primary)
 
 
 def _needed_remedy(
@@ -197,7 +199,7 @@ def _why_not_automatic(
         if needed.remediation.overwrites:
             return f"{needed.reason}; it is fenced, {_IF_NAMED}"
         return "it is fenced: without the fence it starts, and with -i it is reseeded"
-    if needed.remediation.overwrites and primary is not None and commits_need(primary, member.name):
+    if needed.remediation.overwrites and primary is not None and is_needed_for_commits(primary, member.name):
         return f"{needed.reason}; commits would wait while it is stopped, {_IF_NAMED}"
     return ""
 
@@ -261,7 +263,7 @@ def _remedy_on_same_timeline(
 def _remedy_without_reseed(member: MemberEvidence, health: Health, primary: ServerFacts | None) -> Remedy:
     """Return the remedy for whatever keeps a member from streaming, if the WAL it needs may still exist."""
     if Trouble.DISK_FULL in member.troubles:
-        return Remedy(Remediation.NONE, full_volume(member))
+        return Remedy(Remediation.NONE, describe_full_volume(member))
     if Trouble.MODE in member.troubles:
         return Remedy(Remediation.REWIND, f"{Trouble.MODE}, which a rewind corrects")
     if isinstance(member.server, Known) and member.server.value.shadowed:
@@ -283,7 +285,7 @@ def never_streamed(member: MemberEvidence, primary: ServerFacts | None) -> str:
     if (
         not isinstance(member.server, Known)
         or primary is None
-        or not not_following(member.server.value, primary)
+        or not why_not_following(member.server.value, primary)
     ):
         return ""
     server = member.server.value
@@ -309,7 +311,7 @@ def _is_starting(member: MemberEvidence, patience: float) -> bool:
     )
 
 
-def restart_useless(member: MemberEvidence, patience: float) -> str:
+def why_restart_is_useless(member: MemberEvidence, patience: float) -> str:
     """Return evidence that a new pod would not help this member; "" if it may help.
 
     A restart replaces the pod and leaves no other trace. So a pod that was never ready counts as the result

@@ -5,18 +5,20 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from hasteward import Known
-from hasteward_cnpg.analyse.authority import CONTAINED, cluster_of, judge
+from hasteward_cnpg.analyse.authority import CONTAINED, cluster_of, decide_authority
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 
 
-def endangered(evidence: Evidence, members: Collection[str], *, suspects: Collection[str]) -> tuple[str, ...]:
+def endangered_by_rewind(
+    evidence: Evidence, members: Collection[str], *, suspects: Collection[str]
+) -> tuple[str, ...]:
     """Return the former primaries among `members` that may have commits which the primary lacks.
 
     The operator rewinds a former primary as it starts, which destroys those commits. A member that cannot be
     read counts as a former primary if it is among `suspects`.
     """
     cluster = cluster_of(evidence)
-    standing = judge(evidence).standing
+    standing = decide_authority(evidence).standing
     return tuple(
         name
         for name in members

@@ -15,7 +15,7 @@ from string import digits
 
 from hasteward import Assessment, Known, Remediation
 from hasteward_cnpg.analyse.authority import Standing, cluster_of
-from hasteward_cnpg.analyse.remedy import full_volume
+from hasteward_cnpg.analyse.remedy import describe_full_volume
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble, failed
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
 from hasteward_cnpg.facts.capacity import MIB, human
@@ -111,7 +111,7 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
         or assessed.remediation is not Remediation.NONE
     ):
         return assessed
-    outcome = relief(evidence, standing, member)
+    outcome = find_relief(evidence, standing, member)
     if isinstance(outcome, str):
         return replace(assessed, reason=outcome)
     reason = (
@@ -147,12 +147,12 @@ def blocking_replicas(
     readable = [replica.name for replica in replicas if replica.name not in unread]
     for count in range(len(readable) + 1):
         given_up = tuple(unread + readable[:count])
-        if isinstance(relief(evidence, standing, member, without=given_up), Relief):
+        if isinstance(find_relief(evidence, standing, member, without=given_up), Relief):
             return given_up
     return ()
 
 
-def relief(
+def find_relief(
     evidence: Evidence,
     standing: Mapping[str, Standing],
     member: MemberEvidence,
@@ -164,7 +164,7 @@ def relief(
     """
     cluster = cluster_of(evidence)
     wal = _wal_of(member)
-    advice = full_volume(member)
+    advice = describe_full_volume(member)
     if cluster is None or wal is None:
         return advice
     wal_volume = "walStorage" if "walStorage" in dict(cluster.sizes) else "storage"
@@ -173,7 +173,7 @@ def relief(
     running = isinstance(member.server, Known)
     if wal.facts.special and not running:
         return f"{advice}; its server would not start normally ({', '.join(wal.facts.special)})"
-    retention = needed_by(evidence, standing, member, wal, without)
+    retention = required_retention(evidence, standing, member, wal, without)
     if isinstance(retention, str):
         return f"{advice}; its WAL is retained, because {retention}"
     if running:  # its slots advance by themselves, and its configuration counts
@@ -187,7 +187,7 @@ def relief(
 
 def _why_too_little(wal: _PrimaryWal, retention: Retention) -> str:
     """Explain why a checkpoint would remove too little WAL to free the full volume."""
-    waiting = wal.facts.unarchived & set(removable(wal, retention, archive=False))
+    waiting = wal.facts.unarchived & set(removable_segments(wal, retention, archive=False))
     unarchived = f"{human(len(waiting) * wal.segment_bytes)} of WAL is not archived" if waiting else ""
     size = human(len(wal.facts.segments) * wal.segment_bytes)
     causes = "; ".join(filter(None, (_describe_retention(wal, retention), unarchived)))
@@ -209,7 +209,7 @@ def _least_harmful_relief(
     if not archives or retention.complete:
         choices.append(False)
     for keep_unarchived in choices:
-        removed = removable(wal, retention, archive=keep_unarchived)
+        removed = removable_segments(wal, retention, archive=keep_unarchived)
         frees = wal.segment_bytes * len(removed)
         if frees and wal.free + frees >= _SEGMENTS_FREE * wal.segment_bytes:
             unarchived = wal.facts.unarchived & set(removed) if running else wal.facts.unarchived
@@ -237,7 +237,7 @@ def _needed_from(replica: MemberEvidence, standing: Mapping[str, Standing]) -> L
     return replica.position.value.end if follows and isinstance(replica.position, Known) else None
 
 
-def needed_by(
+def required_retention(
     evidence: Evidence,
     standing: Mapping[str, Standing],
     member: MemberEvidence,
@@ -286,7 +286,7 @@ def _slot_restarts(wal: _PrimaryWal, retention: Retention) -> list[tuple[Lsn, st
     return [(lsn, name) for lsn, name in positions if lsn is not None and name not in retention.dropped]
 
 
-def removable(wal: _PrimaryWal, retention: Retention, *, archive: bool) -> tuple[str, ...]:
+def removable_segments(wal: _PrimaryWal, retention: Retention, *, archive: bool) -> tuple[str, ...]:
     """Return the segments that the server removes at a checkpoint at the end of its WAL.
 
     With `archive`, segments that are not archived yet stay.

@@ -42,9 +42,9 @@ from hasteward import (
     capture,
     end_orphans,
 )
-from hasteward_cnpg.collect.files import DIRECTORY, Place, read_files
+from hasteward_cnpg.collect.files import DIRECTORY, DataLocation, read_files
 from hasteward_cnpg.evidence import UNREADABLE, FileFacts
-from hasteward_cnpg.facts.capture import NOTE, State, parse_state
+from hasteward_cnpg.facts.capture import NOTE, FilesState, parse_state
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.resources import CAPTURE_FILE, CAPTURE_FORMAT, CONTAINER
@@ -93,7 +93,7 @@ def save_pgdata(
     *,
     member: str,
     ordinal: int,
-    place: Place,
+    place: DataLocation,
 ) -> str:
     """Capture the member's files at `place` into the repository. Returns the id of the proven snapshot.
 
@@ -109,7 +109,7 @@ def save_pgdata(
 
 
 def capture_pgdata(
-    context: EngineContext, cluster: ClusterRef, *, member: str, place: Place, sink: DumpSink
+    context: EngineContext, cluster: ClusterRef, *, member: str, place: DataLocation, sink: DumpSink
 ) -> DumpProof:
     """Write the member's files as one tar into `sink`. Raises Unproven if they changed meanwhile."""
     context.reporter.emit(PhaseStarted("capture", f"capturing the files of {cluster.namespace}/{member}"))
@@ -130,7 +130,7 @@ def capture_pgdata(
     return DumpProof(member, before.version, writer.sections, catalog)
 
 
-def _read_stopped_state(context: EngineContext, place: Place, member: str) -> State:
+def _read_stopped_state(context: EngineContext, place: DataLocation, member: str) -> FilesState:
     """Read the state of a member's data directory, which changes whenever a server uses the files.
 
     Raise Refused if a server is running there, because a copy of its files would be inconsistent.
@@ -154,7 +154,7 @@ def _read_stopped_state(context: EngineContext, place: Place, member: str) -> St
     return state
 
 
-def _catalog(context: EngineContext, member: str, place: Place, state: State) -> dict[str, Any]:
+def _catalog(context: EngineContext, member: str, place: DataLocation, state: FilesState) -> dict[str, Any]:
     """Return the description of the captured files for the manifest, and warn if they may not be
     recoverable.
     """
@@ -195,7 +195,7 @@ def _catalog(context: EngineContext, member: str, place: Place, state: State) ->
     }
 
 
-def _image(context: EngineContext, place: Place) -> str:
+def _image(context: EngineContext, place: DataLocation) -> str:
     """Return the image of the container at `place`; "" if unknown, so that a restore uses the cluster's
     image.
     """

@@ -25,7 +25,7 @@ from hasteward import (
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.names import claim_of_tablespace
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_pod, parse_volumes
@@ -61,15 +61,15 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
 
 
 @contextlib.contextmanager
-def _file_access(context: EngineContext, cluster: ClusterRef, member: str) -> Iterator[Place]:
+def _file_access(context: EngineContext, cluster: ClusterRef, member: str) -> Iterator[DataLocation]:
     """Yield where the member's files can be read: its own container if that runs, else a new helper pod."""
     body = cluster_body(context, cluster)
     pods = member_pods(context, cluster)
     if member in pods and parse_pod(pods[member]).container is ContainerState.RUNNING:
-        yield Place(pod_of(cluster, member), "")
+        yield DataLocation(pod_of(cluster, member), "")
         return
     with helper_pod(context, cluster.namespace, _capture_helper(context, cluster, member, body, pods)) as pod:
-        yield Place(pod, DATA_DIRECTORY)
+        yield DataLocation(pod, DATA_DIRECTORY)
 
 
 def _capture_helper(

@@ -22,11 +22,11 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.analyse.authority import leader_of, reference_of
-from hasteward_cnpg.analyse.grace import advanced, in_transition
+from hasteward_cnpg.analyse.grace import has_advanced, members_in_transition
 from hasteward_cnpg.collect.capacity import with_fixed_volumes
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
-from hasteward_cnpg.collect.deep import compare_with, deepen, file_reader
-from hasteward_cnpg.collect.files import Place, read_files
+from hasteward_cnpg.collect.deep_triage import compare_with, deepen, file_reader
+from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.seeding import with_seeding
 from hasteward_cnpg.collect.server import read_server, server_query
@@ -97,7 +97,7 @@ def _read_until_settled(context: EngineContext, cluster: ClusterRef) -> _Snapsho
     snapshot = _read_snapshot(context, cluster)
     has_known_trouble: dict[str, bool] = {}
     for pause in _PAUSE_SECONDS:
-        unsettled = in_transition(snapshot.evidence)
+        unsettled = members_in_transition(snapshot.evidence)
         for member in unsettled:
             if member.name not in has_known_trouble:
                 has_known_trouble[member.name] = _logs_known_trouble(context, cluster, member)
@@ -122,7 +122,7 @@ def _with_progress(evidence: Evidence, *, since: Evidence) -> Evidence:
     members = []
     for member in evidence.members:
         earlier = since.member(member.name)
-        members.append(replace(member, advancing=advanced(earlier, member)))
+        members.append(replace(member, advancing=has_advanced(earlier, member)))
     return replace(evidence, members=tuple(members))
 
 
@@ -166,7 +166,7 @@ def _member_names(
     return list(dict.fromkeys(names))
 
 
-def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Place) -> Evidence:
+def reread(context: EngineContext, cluster: ClusterRef, member: str, place: DataLocation) -> Evidence:
     """Read the files of a member whose pod is gone, and compare them with the current primary."""
     body, facts = _try_read_cluster(context, cluster)
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
@@ -184,11 +184,11 @@ def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Plac
     evidence = Evidence(facts, Known(len(members), "the plan"), members)
     with file_reader(context, cluster, body, {}) as reader:
         reader.places[member] = place
-        reader.places[primary] = Place(pod_of(cluster, primary), directory="")
+        reader.places[primary] = DataLocation(pod_of(cluster, primary), directory="")
         return compare_with(reader, evidence, reference_of(evidence))
 
 
-def reread_all(context: EngineContext, cluster: ClusterRef, places: Mapping[str, Place]) -> Evidence:
+def reread_all(context: EngineContext, cluster: ClusterRef, places: Mapping[str, DataLocation]) -> Evidence:
     """Read the files of all members, whose servers are stopped, and compare them."""
     body, facts = _try_read_cluster(context, cluster)
     members = tuple(

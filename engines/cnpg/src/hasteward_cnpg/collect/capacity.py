@@ -65,7 +65,7 @@ def with_fixed_volumes(context: EngineContext, cluster: ClusterRef, evidence: Ev
     """Add to the evidence which volumes cannot be enlarged, if any member may be short of space."""
     if not any(_may_lack_space(member) for member in evidence.members):
         return evidence
-    fixed_pvcs = fixed_claims(context, cluster)
+    fixed_pvcs = unexpandable_pvcs(context, cluster)
     members = []
     for member in evidence.members:
         spec_fields = set(member.full) | {volume.field for volume in member.volumes}
@@ -80,7 +80,7 @@ def _may_lack_space(member: MemberEvidence) -> bool:
     return any(nearly_full(volume) for volume in member.volumes)
 
 
-def fixed_claims(context: EngineContext, cluster: ClusterRef) -> set[str]:
+def unexpandable_pvcs(context: EngineContext, cluster: ClusterRef) -> set[str]:
     """Return the names of the PVCs whose StorageClass is known not to allow expansion.
 
     A StorageClass that may not be read is skipped: a namespaced Role cannot grant that privilege.

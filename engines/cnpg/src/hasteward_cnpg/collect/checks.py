@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from hasteward import Check, ClusterRef, EngineContext, Known, Verdict, attempt, check_programs
+from hasteward import Check, CheckStatus, ClusterRef, EngineContext, Known, attempt, check_programs
 from hasteward_cnpg.collect import collect
-from hasteward_cnpg.collect.capacity import fixed_claims
+from hasteward_cnpg.collect.capacity import unexpandable_pvcs
 from hasteward_cnpg.collect.login import ROLE_HOSTS, login_of
 from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
-from hasteward_cnpg.diagnose.checks import capacity, operator
+from hasteward_cnpg.diagnose.checks import check_capacity, check_operator
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.checks import restore_checks
+from hasteward_sql.postgresql.collect.doctor_checks import restore_checks
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
@@ -21,9 +21,9 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
     inputs = attempt("the objects of the cluster", lambda: read_repair_inputs(context, cluster, evidence))
     running = [member.name for member in evidence.members if isinstance(member.server, Known)]
     general_checks = (
-        operator(cluster, evidence, inputs),
+        check_operator(cluster, evidence, inputs),
         _check_client_programs(context, cluster, running),
-        capacity(cluster, evidence, inputs, fixed_claims(context, cluster)),
+        check_capacity(cluster, evidence, inputs, unexpandable_pvcs(context, cluster)),
     )
     if not running:
         return general_checks
@@ -34,5 +34,5 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
 def _check_client_programs(context: EngineContext, cluster: ClusterRef, running: list[str]) -> Check:
     """Check that the container of the first `running` member has psql and pg_dump."""
     if not running:
-        return Check("programs", "no server answers, so no container was checked", Verdict.SKIPPED)
+        return Check("programs", "no server answers, so no container was checked", CheckStatus.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), "psql", "pg_dump")

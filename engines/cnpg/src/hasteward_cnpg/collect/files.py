@@ -23,19 +23,19 @@ from hasteward import (
 )
 from hasteward_cnpg.evidence import IN_USE, FileFacts, Illegible, Lsn, Position, Tally
 from hasteward_cnpg.facts.files import (
-    Look,
+    DirectoryInspection,
     NoPosition,
     Presence,
     control_of,
     lacks_wal,
     parse_end,
-    parse_look,
+    parse_inspection,
     parse_tally,
     segment_name,
     segments_with,
     start_of,
 )
-from hasteward_cnpg.facts.lineage import Stretch, past
+from hasteward_cnpg.facts.lineage import Stretch, stretches_past
 from hasteward_sql.postgresql.collect.client import one_line
 
 #: the member's own container has PGDATA; a helper pod gets the directory as $1
@@ -160,14 +160,14 @@ _WAL_PAGE_BYTES = 8192
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class DataLocation:
     """A container from which a member's data directory can be read; without `directory`, its own PGDATA."""
 
     pod: PodRef
     directory: str
 
 
-def output_of(context: EngineContext, place: Place, script: str, *arguments: str) -> str:
+def script_output(context: EngineContext, place: DataLocation, script: str, *arguments: str) -> str:
     """Run a shell script in the container of `place` and return its output.
 
     Raises RunFailed if the script fails, or NoPosition if `COUNT` fails because WAL is missing.
@@ -182,7 +182,7 @@ def output_of(context: EngineContext, place: Place, script: str, *arguments: str
     return answer.stdout.decode("utf-8", "replace")
 
 
-def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
+def read_files(context: EngineContext, place: DataLocation) -> Reading[FileFacts]:
     """Read a stopped member's control data and WAL position from its files.
 
     The result is Absent if the mounted volume has no data, Illegible if the files give no position, and
@@ -197,9 +197,9 @@ def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
         return Unread(f"{source}: {error}")
 
 
-def _inspect_directory(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
+def _inspect_directory(context: EngineContext, place: DataLocation, source: str) -> Reading[FileFacts]:
     """Inspect the data directory and, if it is complete and no process uses it, find the end of its WAL."""
-    inspection = parse_look(output_of(context, place, LOOK, place.directory))
+    inspection = parse_inspection(script_output(context, place, LOOK, place.directory))
     if inspection.running:
         return Unread(f"{source}: {IN_USE}")
     if inspection.worker:
@@ -215,12 +215,12 @@ def _inspect_directory(context: EngineContext, place: Place, source: str) -> Rea
             return Known(_walk_wal(context, place, inspection), source)
 
 
-def _walk_wal(context: EngineContext, place: Place, inspection: Look) -> FileFacts:
+def _walk_wal(context: EngineContext, place: DataLocation, inspection: DirectoryInspection) -> FileFacts:
     """Return the facts of a data directory, after running pg_waldump up to the last valid WAL record."""
     control = control_of(inspection)
     start = start_of(control, inspection)
     first_segment = segment_name(start.timeline, start.at, control.segment_bytes)
-    output = output_of(
+    output = script_output(
         context, place, WALK, place.directory, str(start.timeline), str(start.at), first_segment
     )
     return FileFacts(
@@ -229,7 +229,7 @@ def _walk_wal(context: EngineContext, place: Place, inspection: Look) -> FileFac
 
 
 def _count_commits(
-    context: EngineContext, place: Place, position: Position, stretch: Stretch, segment_bytes: int
+    context: EngineContext, place: DataLocation, position: Position, stretch: Stretch, segment_bytes: int
 ) -> str:
     """Count the commits in a stretch of WAL on one timeline; return two lines, the count and the last commit.
 
@@ -242,7 +242,7 @@ def _count_commits(
     first_segment = segment_name(stretch.timeline, stretch.start, segment_bytes)
     last_segment = segment_name(stretch.timeline, last_byte, segment_bytes)
     last_segment_files = segments_with(position, last_byte, segment_bytes)
-    return output_of(
+    return script_output(
         context,
         place,
         COUNT,
@@ -257,14 +257,14 @@ def _count_commits(
 
 
 def read_tally(
-    context: EngineContext, place: Place, position: Position, fork: Lsn, segment_bytes: int
+    context: EngineContext, place: DataLocation, position: Position, fork: Lsn, segment_bytes: int
 ) -> Reading[Tally]:
     """Count the commits in a member's WAL past `fork`; Illegible if a part of that WAL is gone."""
     source = f"pg_waldump in {place.pod.name}"
     try:
         outputs = [
             _count_commits(context, place, position, stretch, segment_bytes)
-            for stretch in past(position, fork)
+            for stretch in stretches_past(position, fork)
         ]
         return Known(parse_tally(outputs), source)
     except NoPosition as error:
@@ -274,7 +274,7 @@ def read_tally(
 
 
 def read_checksum(
-    context: EngineContext, place: Place, position: Position, fork: Lsn, segment_bytes: int
+    context: EngineContext, place: DataLocation, position: Position, fork: Lsn, segment_bytes: int
 ) -> Reading[str]:
     """Return a checksum of the last WAL page before `fork`, from the start of that page up to the fork.
 

@@ -15,7 +15,7 @@ from hasteward import (
     attempt,
 )
 from hasteward_cnpg.facts.objects import replica_source
-from hasteward_cnpg.facts.related_objects import RelatedObjects, keepers, parse_declared
+from hasteward_cnpg.facts.related_objects import RelatedObjects, gitops_managers, parse_declared
 from hasteward_cnpg.resources import CLUSTERS, DATABASES, POOLERS, PUBLICATIONS, SUBSCRIPTIONS
 
 
@@ -43,5 +43,5 @@ def _list_related_objects(context: EngineContext, cluster: ClusterRef) -> Relate
         publications=parse_declared(list_objects(PUBLICATIONS), cluster.name),
         subscriptions=parse_declared(list_objects(SUBSCRIPTIONS), cluster.name),
         source=replica_source(body),
-        keepers=keepers(body),
+        keepers=gitops_managers(body),
     )

@@ -27,7 +27,7 @@ from hasteward_cnpg.facts.repair_inputs import (
     FreeSpace,
     MemberInputs,
     RepairInputs,
-    operator_version,
+    oldest_operator_version,
     parse_repair_inputs,
 )
 from hasteward_cnpg.resources import CLUSTERS, DATA_DIRECTORY, pod_of
@@ -52,10 +52,10 @@ def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Ev
         )
         for member in evidence.members
     }
-    return replace(parse_repair_inputs(context.run.id, body, members), version=operator_version(pods))
+    return replace(parse_repair_inputs(context.run.id, body, members), version=oldest_operator_version(pods))
 
 
-def check_may_claim(context: EngineContext, cluster: ClusterRef) -> None:
+def check_may_create_pvc(context: EngineContext, cluster: ClusterRef) -> None:
     """Raise PermissionDenied without the privilege to create a PVC, which few repairs need."""
     _check_pvc_privilege(context, cluster, "create", "a temporary volume is needed")
 

@@ -9,7 +9,12 @@ from hasteward import PODS, ClusterRef, EngineContext, Json, Known, PodRef, atte
 from hasteward_cnpg.collect.logs import container_log
 from hasteward_cnpg.evidence import MemberEvidence
 from hasteward_cnpg.facts.logs import last_error
-from hasteward_cnpg.facts.objects import failed_join, is_bootstrapping, seeding_job, unplaced_job
+from hasteward_cnpg.facts.objects import (
+    describe_seeding,
+    failed_join,
+    is_bootstrapping,
+    unschedulable_seeding_pod,
+)
 from hasteward_cnpg.resources import all_pods_selector
 
 
@@ -32,8 +37,8 @@ def with_seeding(
         failure = replace(failure, error=last_error(lines))
     return replace(
         member,
-        seeding=seeding_job(member.name, candidate_pods),
-        unplaced_job=unplaced_job(member.name, candidate_pods),
+        seeding=describe_seeding(member.name, candidate_pods),
+        unplaced_job=unschedulable_seeding_pod(member.name, candidate_pods),
         failed_join=failure,
     )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import EngineContext, Reading, attempt
-from hasteward_cnpg.collect.files import Place, output_of
+from hasteward_cnpg.collect.files import DataLocation, script_output
 from hasteward_cnpg.evidence.wal import WalFacts
 from hasteward_cnpg.facts.wal import parse_wal
 
@@ -27,7 +27,7 @@ echo "@@end"
 """
 
 
-def read_wal(context: EngineContext, place: Place) -> Reading[WalFacts]:
+def read_wal(context: EngineContext, place: DataLocation) -> Reading[WalFacts]:
     """Read a member's WAL segments, their archive status and its slots, whether its server runs or not."""
     source = f"the WAL of {place.pod.name}"
-    return attempt(source, lambda: parse_wal(output_of(context, place, WAL, place.directory)))
+    return attempt(source, lambda: parse_wal(script_output(context, place, WAL, place.directory)))

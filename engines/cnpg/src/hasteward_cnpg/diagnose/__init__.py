@@ -22,9 +22,9 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
 from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of, reference_of
-from hasteward_cnpg.analyse.grace import source_disconnected
+from hasteward_cnpg.analyse.grace import is_source_disconnected
 from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
-from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
+from hasteward_cnpg.analyse.operator import blocking_fences, rewound_at_start
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, only_if_named
 from hasteward_cnpg.diagnose import availability, commands, outlook
 from hasteward_cnpg.diagnose.cluster import findings
@@ -169,7 +169,7 @@ def _member_findings(
     primary = evidence.member(analysis.primary)
     yield from replay_paused(cluster, member)
     yield from not_ready(cluster, member, primary=member is primary)
-    if facts is not None and source_disconnected(member, facts) and not is_down:
+    if facts is not None and is_source_disconnected(member, facts) and not is_down:
         if not member.advancing:
             yield source_lost(cluster, facts, assessment)
         return
@@ -413,7 +413,7 @@ def _down_finding(
         identifier = "cnpg-logins-refused"
         summary = f"the server of {name} runs, but refuses logins because its files are damaged"
     elif member is not None and isinstance(member.pod, Absent):
-        fenced = fences_in_the_way(evidence, name)
+        fenced = blocking_fences(evidence, name)
         if fenced:
             summary = f"{name} has no pod, and the operator creates none while {fenced[0]} is fenced"
             remedy = commands.describe(cluster)

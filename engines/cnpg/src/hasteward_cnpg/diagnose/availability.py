@@ -8,7 +8,7 @@ from hasteward import ClusterRef, Diagnosis, Known, Severity, Unread
 from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.diagnose.space import disk_full, more_space
+from hasteward_cnpg.diagnose.space import disk_full, space_advice
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.facts.capacity import counted, nearly_full
@@ -53,7 +53,7 @@ def _writes_fail(
         observations.append(f"its log, {failed_write.age:.0f} s ago: {failed_write.line}")
         fullest_volume = min(member.volumes, key=lambda volume: volume.free, default=None)
         if failed_write.for_space and fullest_volume is not None and not has_faulty_volume:
-            remedy = more_space(cluster, facts, member, fullest_volume.field)
+            remedy = space_advice(cluster, facts, member, fullest_volume.field)
         is_low_on_space = any(nearly_full(volume) for volume in member.volumes)
         is_critical = has_faulty_volume or not failed_write.for_space or is_low_on_space
     if observations:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from hasteward import Check, ClusterRef, Known, Reading, Verdict, why_not
+from hasteward import Check, CheckStatus, ClusterRef, Known, Reading, why_not
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
@@ -21,10 +21,10 @@ _IDLE_OPERATOR_FINDINGS = {"cnpg-operator-silent", "cnpg-reconciliation-off", "c
 _RESTORE_MARGIN_BYTES = 64 * MIB
 
 
-def operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs]) -> Check:
+def check_operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs]) -> Check:
     """Check that the operator works, and report its version. A repair relies on it for some members."""
     if not isinstance(evidence.cluster, Known):
-        return Check("operator", why_not(evidence.cluster), Verdict.SKIPPED)
+        return Check("operator", why_not(evidence.cluster), CheckStatus.SKIPPED)
     for finding in findings(cluster, evidence, analyse(evidence)):
         if finding.id in _IDLE_OPERATOR_FINDINGS:
             return Check.diagnosed("operator", finding)
@@ -33,7 +33,7 @@ def operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInpu
     return Check("operator", f"CloudNativePG {version_text} appears to work")
 
 
-def capacity(
+def check_capacity(
     cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs], fixed: Collection[str] = ()
 ) -> Check:
     """Check that every member has space for a restored copy of all databases beside the live data.
@@ -43,9 +43,11 @@ def capacity(
     servers = [member.server.value for member in evidence.members if isinstance(member.server, Known)]
     primaries = [server for server in servers if not server.in_recovery]
     if not primaries:
-        return Check("capacity", "no primary answers, so the size of its data is unknown", Verdict.SKIPPED)
+        return Check(
+            "capacity", "no primary answers, so the size of its data is unknown", CheckStatus.SKIPPED
+        )
     if not isinstance(inputs, Known):
-        return Check("capacity", why_not(inputs), Verdict.SKIPPED)
+        return Check("capacity", why_not(inputs), CheckStatus.SKIPPED)
 
     needed_bytes = _bytes_needed_for_restore(primaries[0])
     readings = {name: member.free_space for name, member in inputs.value.members.items()}
@@ -60,12 +62,12 @@ def capacity(
             "capacity",
             f"{fullest} has {human(free_bytes[fullest])} free, but a restore of everything needs"
             f" {human(needed_bytes)} beside the live data",
-            Verdict.WARNING,
+            CheckStatus.WARNING,
             remedy,
         )
     read_failures = [why_not(space) for space in readings.values() if why_not(space)]
     if read_failures:
-        return Check("capacity", "; ".join(read_failures), Verdict.SKIPPED)
+        return Check("capacity", "; ".join(read_failures), CheckStatus.SKIPPED)
     return Check(
         "capacity",
         f"every member has space for a restore of everything beside the live data ({human(needed_bytes)})",

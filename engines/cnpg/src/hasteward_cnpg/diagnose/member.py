@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import Assessment, ClusterRef, Diagnosis, Known, Severity
-from hasteward_cnpg.analyse.remedy import never_streamed, restart_useless
+from hasteward_cnpg.analyse.remedy import never_streamed, why_restart_is_useless
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.names import slot_name
@@ -136,7 +136,7 @@ def restart_in_vain(
     cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, patience: float
 ) -> Iterator[Diagnosis]:
     """Yield a finding if a new pod has not helped the member, and its log shows no known reason."""
-    reason = restart_useless(member, patience)
+    reason = why_restart_is_useless(member, patience)
     if not reason or not assessment.reason.startswith(reason):
         return
     has_restarted = isinstance(member.pod, Known) and member.pod.value.restarts > 0

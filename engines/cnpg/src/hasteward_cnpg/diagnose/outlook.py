@@ -11,7 +11,7 @@ from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of, reference_of
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.diagnose.space import more_space
+from hasteward_cnpg.diagnose.space import space_advice
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Slot, Trouble
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import counted, human, nearly_full
@@ -54,7 +54,7 @@ def _low_space_findings(
                 Severity.WARNING,
                 f"a volume of {member.name} is nearly full",
                 (f"spec.{volume.field}: {_describe_free_space(volume)}",),
-                more_space(cluster, facts, member, volume.field),
+                space_advice(cluster, facts, member, volume.field),
                 member.name,
             )
 

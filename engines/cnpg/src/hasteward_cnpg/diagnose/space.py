@@ -23,7 +23,7 @@ from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, Evidence, MemberEvi
 from hasteward_cnpg.facts.names import claim_of, ordinal_of
 
 
-def more_space(cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence, field: str) -> str:
+def space_advice(cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence, field: str) -> str:
     """Return the commands that enlarge the member's volume `field`, or other advice if it cannot grow."""
     if field in member.fixed:
         return cannot_grow(cluster, claim_of(member.name, field))
@@ -87,7 +87,7 @@ def _enlarge_commands(cluster: ClusterRef, evidence: Evidence, member: MemberEvi
     lines = []
     for field in member.full:
         if field not in member.fixed:
-            lines += more_space(cluster, cluster_of(evidence), member, field).splitlines()
+            lines += space_advice(cluster, cluster_of(evidence), member, field).splitlines()
     return lines
 
 
@@ -146,7 +146,7 @@ def _disk_full_remedies(
     has_no_own_commits = analysis.standing.get(member.name) in CONTAINED
     if is_stuck and has_no_own_commits and _needs_clone(evidence, analysis, member):
         return [f"it cannot grow, so clone the member again: {commands.repair(cluster, assessment.ordinal)}"]
-    return [more_space(cluster, cluster_of(evidence), member, field) for field in member.full]
+    return [space_advice(cluster, cluster_of(evidence), member, field) for field in member.full]
 
 
 def _needs_clone(evidence: Evidence, analysis: Analysis, replica: MemberEvidence) -> bool:

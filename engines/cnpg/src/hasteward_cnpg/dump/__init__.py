@@ -8,7 +8,7 @@ from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContex
 from hasteward_cnpg.analyse import Analysis, analyse
 from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.dump.choose import Choice, choose, primary_instead, staleness
+from hasteward_cnpg.dump.choose import ChosenMember, choose, primary_instead, staleness_gaps
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.plan import dump_plan
 from hasteward_cnpg.resources import pod_of
@@ -35,7 +35,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     if unlogged and options.instance is None:
         because = f"only it has the rows of unlogged tables ({', '.join(unlogged)})"
         choice = primary_instead(context, cluster, evidence, analysis, because)
-    for gap in staleness(cluster, evidence, analysis, choice, context.clock.now()):
+    for gap in staleness_gaps(cluster, evidence, analysis, choice, context.clock.now()):
         context.reporter.emit(gap)
     plan = dump_plan(
         cluster,
@@ -57,7 +57,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     )
 
 
-def source_of(cluster: ClusterRef, analysis: Analysis, choice: Choice) -> Source:
+def source_of(cluster: ClusterRef, analysis: Analysis, choice: ChosenMember) -> Source:
     """Describe the chosen member as the source of a dump: its login, version, role and memory limit."""
     return Source(
         login_of(pod_of(cluster, choice.member)),
@@ -69,7 +69,7 @@ def source_of(cluster: ClusterRef, analysis: Analysis, choice: Choice) -> Source
     )
 
 
-def _position(evidence: Evidence, choice: Choice) -> dict[str, Any]:
+def _position(evidence: Evidence, choice: ChosenMember) -> dict[str, Any]:
     """Return the primary's name and the dumped member's timeline and LSN before the dump, for the
     manifest.
     """

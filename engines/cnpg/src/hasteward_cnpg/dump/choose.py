@@ -33,7 +33,7 @@ _DESIGNATED = "the designated primary of a replica cluster"
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class ChosenMember:
     """The member to dump. `memory_limit` is the address space for pg_dump in bytes, 0 for no limit."""
 
     member: str
@@ -44,7 +44,7 @@ class Choice:
 
 def choose(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, analysis: Analysis, instance: int | None
-) -> Choice:
+) -> ChosenMember:
     """Choose the member to dump: number `instance` if given, else a suitable replica, else the primary.
 
     A suitable replica is healthy, replays without delay, and has enough free memory for pg_dump. Raise
@@ -96,8 +96,8 @@ def choose(
     return _choice(primary_name, f"{role}: no suitable replica{because}", free, primary)
 
 
-def staleness(
-    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, choice: Choice, now: datetime
+def staleness_gaps(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, choice: ChosenMember, now: datetime
 ) -> Iterator[Gap]:
     """Yield a gap for each reason why the chosen member may have old data although it does not lag.
 
@@ -134,7 +134,7 @@ def _describe_replay_hold(server: ServerFacts) -> str:
 
 def primary_instead(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, analysis: Analysis, because: str
-) -> Choice:
+) -> ChosenMember:
     """Choose the primary in place of a replica that lacks some data; `because` says what it lacks.
 
     Raise RunFailed if the primary cannot be read.
@@ -150,7 +150,9 @@ def primary_instead(
     return _choice(analysis.primary, f"the primary: {because}", free, server)
 
 
-def _choose_requested(context: EngineContext, cluster: ClusterRef, evidence: Evidence, name: str) -> Choice:
+def _choose_requested(
+    context: EngineContext, cluster: ClusterRef, evidence: Evidence, name: str
+) -> ChosenMember:
     """Choose the member that was requested with ``-i``. It must exist, and its server must answer."""
     member = evidence.member(name)
     if member is None:
@@ -175,7 +177,7 @@ def _read_free_memory(context: EngineContext, cluster: ClusterRef, member: str) 
     return free_memory(short(context), pod_of(cluster, member), member)
 
 
-def _choice(member: str, why: str, free: Reading[int], server: ServerFacts) -> Choice:
+def _choice(member: str, why: str, free: Reading[int], server: ServerFacts) -> ChosenMember:
     """Return the choice of `member`, with a memory limit for pg_dump if its `free` memory is known."""
     limit = producer_limit(free.value) if isinstance(free, Known) else 0
-    return Choice(member, why, limit, server)
+    return ChosenMember(member, why, limit, server)

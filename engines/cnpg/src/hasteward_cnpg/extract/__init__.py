@@ -39,15 +39,15 @@ from hasteward_cnpg.facts.scratch import (
     SPACES,
     START_SERVER,
     Captured,
-    captured,
     extract_plan,
     original_location,
-    recovered,
+    parse_capture,
+    recovery_shortfall,
     settings,
     space_for,
 )
 from hasteward_cnpg.resources import CAPTURE_FILE, SUPERUSER
-from hasteward_sql.postgresql.collect.catalog import Globals, read_globals
+from hasteward_sql.postgresql.collect.catalog import ServerGlobals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, one_line, query
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
 from hasteward_sql.postgresql.dump.selection import report_closed
@@ -115,7 +115,7 @@ def _read_capture_manifest(source: RestoreSource) -> Captured:
     tar.
     """
     try:
-        files = captured(source.manifest)
+        files = parse_capture(source.manifest)
     except (ValueError, KeyError, TypeError) as error:
         raise Unproven(
             f"the manifest of capture {source.snapshot_id[:8]} is invalid: {error}",
@@ -178,7 +178,7 @@ def _dump_scratch_server(
     """
     login = Login(pod, SUPERUSER, host=RUN)
     server: dict[str, Any] = query(context, login, POSITION_SQL)
-    shortfall = recovered(server["lsn"], files)
+    shortfall = recovery_shortfall(server["lsn"], files)
     if shortfall:
         raise Unproven(
             f"the scratch server lacks data of {files.member}: {shortfall}",
@@ -204,7 +204,7 @@ def _dump_scratch_server(
     return DumpProof(files.member, release.text, writer.sections, catalog | position)
 
 
-def _with_original_tablespaces(server_globals: Globals, files: Captured) -> Globals:
+def _with_original_tablespaces(server_globals: ServerGlobals, files: Captured) -> ServerGlobals:
     """Replace the scratch server's tablespace locations with the locations on the captured member."""
     tablespaces = tuple(
         {**row, "location": original_location(str(row["location"]), files.tablespaces)}

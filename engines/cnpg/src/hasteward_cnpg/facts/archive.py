@@ -129,7 +129,7 @@ def without_other_servers(backups: Iterable[BaseBackup], archive: Archive) -> li
     return own_backups
 
 
-def first_point(cluster: Json, archive: Archive, objects: Iterable[Json]) -> str | None:
+def first_recoverability_point(cluster: Json, archive: Archive, objects: Iterable[Json]) -> str | None:
     """Return the Cluster's ``firstRecoverabilityPoint``, or None if it is missing or describes another
     archive.
 
@@ -157,7 +157,7 @@ def _belongs_to(backup: Json, cluster: Json, archive: Archive) -> bool:
     return cluster_name == name_of(cluster) and method == archive.method
 
 
-def since_first(backups: Iterable[BaseBackup], first: str | None) -> list[BaseBackup]:
+def retained_backups(backups: Iterable[BaseBackup], first: str | None) -> list[BaseBackup]:
     """Return the backups from the archive's ``firstRecoverabilityPoint`` (`first`) on, oldest first.
 
     Backup objects may outlive their data, so older backups are dropped. The data may also outlive its Backup

@@ -16,7 +16,7 @@ _VERSION = re.compile(r"\(PostgreSQL\) (\S+)")
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class FilesState:
     """The state of a member's files; two states are equal unless something wrote in between.
 
     `mark` is a checksum of the control file and of the names, sizes and times of the WAL segments. `size` is
@@ -32,7 +32,7 @@ class State:
     algorithm: Algorithm
 
 
-def parse_state(text: str, algorithm: Algorithm) -> State:
+def parse_state(text: str, algorithm: Algorithm) -> FilesState:
     """Parse the ``@@`` sections that describe a data directory before or after its capture.
 
     Raises ValueError if a required section is missing or empty.
@@ -54,7 +54,7 @@ def parse_state(text: str, algorithm: Algorithm) -> State:
     for line in sections.get("tablespaces", []):
         oid, _, location = line.partition(" ")
         tablespaces[oid] = location
-    return State(
+    return FilesState(
         running=value("server") != "gone",
         major=major,
         version=match[1] if match else major,

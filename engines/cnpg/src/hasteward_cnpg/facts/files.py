@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from hasteward_cnpg.evidence import UNREADABLE, ControlFacts, Fork, Lsn, Position, Tally
 from hasteward_cnpg.facts.capacity import parse_df
-from hasteward_cnpg.facts.lineage import parse_history, past
+from hasteward_cnpg.facts.lineage import parse_history, stretches_past
 from hasteward_cnpg.facts.shell import parse_sections
 
 _SEGMENT = re.compile(r"([0-9A-F]{8})[0-9A-F]{16}")
@@ -77,7 +77,7 @@ class Presence(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class DirectoryInspection:
     """What the script `LOOK` saw in a data directory. `running` is set while a server process uses it."""
 
     presence: Presence
@@ -99,7 +99,7 @@ class Look:
     standby: bool = False
 
 
-def parse_look(text: str) -> Look:
+def parse_inspection(text: str) -> DirectoryInspection:
     """Parse the ``@@`` sections that the script `LOOK` prints about a data directory.
 
     A server counts as running unless the output says that it is gone. Raises ValueError if the output is
@@ -118,7 +118,7 @@ def parse_look(text: str) -> Look:
         if match := _HISTORY.fullmatch(name.removeprefix("history ")):
             timeline = int(match[1], 16)
             histories[timeline] = "\n".join(lines)
-    return Look(
+    return DirectoryInspection(
         presence=Presence(first_line("presence", default="unknown")),
         running=first_line("server", default="running") != "gone",
         control="\n".join(sections.get("control", [])),
@@ -141,7 +141,7 @@ def _parse_free_bytes(lines: list[str]) -> tuple[int, int] | None:
     return volumes[0].free, volumes[-1].free
 
 
-def control_of(look: Look) -> ControlFacts:
+def control_of(look: DirectoryInspection) -> ControlFacts:
     """Return the facts of the control file, or reconstruct them from the WAL if that file is broken.
 
     The reconstruction takes the highest timeline whose history is known, and treats the start of its oldest
@@ -195,7 +195,7 @@ def parse_control(text: str) -> ControlFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
+class WalStart:
     """Where to start reading the WAL of a stopped member, with its timeline history."""
 
     timeline: int
@@ -203,7 +203,7 @@ class Start:
     ancestors: tuple[Fork, ...]
 
 
-def start_of(control: ControlFacts, look: Look) -> Start:
+def start_of(control: ControlFacts, look: DirectoryInspection) -> WalStart:
     """Return the timeline and position from which to read a stopped member's WAL to find its end.
 
     The timeline is the latest that has WAL and continues from the last checkpoint. The control file alone is
@@ -215,16 +215,16 @@ def start_of(control: ControlFacts, look: Look) -> Start:
         if timeline < control.timeline:
             break
         if timeline == control.timeline:
-            return Start(timeline, control.redo, _require_history(timeline, look))
+            return WalStart(timeline, control.redo, _require_history(timeline, look))
         text = look.histories.get(timeline)
         forks = parse_history(text) if text is not None else ()
         forks_from_control = [fork for fork in forks if fork.timeline == control.timeline]
         if forks_from_control and forks_from_control[0].at >= control.redo:
-            return Start(timeline, forks[-1].at, forks)
+            return WalStart(timeline, forks[-1].at, forks)
     raise NoPosition(f"there is no WAL of timeline {control.timeline}, which has its last checkpoint")
 
 
-def _require_history(timeline: int, look: Look) -> tuple[Fork, ...]:
+def _require_history(timeline: int, look: DirectoryInspection) -> tuple[Fork, ...]:
     """Return the forks that lead to `timeline`. Raises NoPosition if its history file is missing."""
     if timeline == 1:
         return ()
@@ -234,7 +234,7 @@ def _require_history(timeline: int, look: Look) -> tuple[Fork, ...]:
     return parse_history(text)
 
 
-def parse_end(start: Start, message: str, segment_bytes: int) -> Position:
+def parse_end(start: WalStart, message: str, segment_bytes: int) -> Position:
     """Return the position at which valid WAL ends, from the `message` with which pg_waldump stopped.
 
     The message names an invalid record or page (``invalid record length at 0/3000148``), or a missing segment
@@ -327,7 +327,7 @@ def segments_with(position: Position, at: Lsn, segment_bytes: int) -> tuple[str,
     before a switch is in the new timeline's segment, or in a file that ends in ``.partial``. The result is
     empty if the history that leads to `position` does not reach `at`.
     """
-    stretches = past(position, at)
+    stretches = stretches_past(position, at)
     if not stretches:
         return ()
     segment = at.position // segment_bytes

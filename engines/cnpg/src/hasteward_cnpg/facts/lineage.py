@@ -131,7 +131,7 @@ def _last_shared_position(my_path: tuple[Stretch, ...], their_path: tuple[Stretc
     return shared
 
 
-def past(position: Position, fork: Lsn) -> tuple[Stretch, ...]:
+def stretches_past(position: Position, fork: Lsn) -> tuple[Stretch, ...]:
     """Return the stretches of WAL between `fork` and `position`, for example to count the commits in them."""
     return tuple(
         Stretch(stretch.timeline, max(stretch.start, fork), stretch.end)

@@ -34,7 +34,7 @@ class Method(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Declared:
+class DeclaredMethod:
     """One backup method that a Cluster declares; `plugin` is the plugin's name, else ""."""
 
     method: Method
@@ -44,7 +44,7 @@ class Declared:
         return f"{self.method} {self.plugin}".rstrip()
 
 
-def declared(cluster: Mapping[str, Any]) -> tuple[Declared, ...]:
+def declared_methods(cluster: Mapping[str, Any]) -> tuple[DeclaredMethod, ...]:
     """Return the backup methods that the Cluster declares, in order of preference.
 
     Plugins come first, led by the plugin that archives WAL; then the object store, then volume snapshots.
@@ -52,10 +52,12 @@ def declared(cluster: Mapping[str, Any]) -> tuple[Declared, ...]:
     spec = mapping(cluster.get("spec"))
     backup = mapping(spec.get("backup"))
     methods = [
-        Declared(Method.PLUGIN, name) for name in _backup_plugins(spec, mapping(cluster.get("status")))
+        DeclaredMethod(Method.PLUGIN, name) for name in _backup_plugins(spec, mapping(cluster.get("status")))
     ]
     methods += [
-        Declared(method) for method in (Method.OBJECT_STORE, Method.SNAPSHOT) if backup.get(method.value)
+        DeclaredMethod(method)
+        for method in (Method.OBJECT_STORE, Method.SNAPSHOT)
+        if backup.get(method.value)
     ]
     return tuple(methods)
 
@@ -86,7 +88,7 @@ def backup_name(cluster: ClusterRef, job: str) -> str:
     return prefix + suffix
 
 
-def backup_body(cluster: ClusterRef, name: str, method: Declared, run: str) -> Json:
+def backup_body(cluster: ClusterRef, name: str, method: DeclaredMethod, run: str) -> Json:
     """Return the Backup object that asks the operator for a backup. The Cluster's spec chooses the member."""
     spec: Json = {"cluster": {"name": cluster.name}, "method": method.method.value}
     if method.plugin:
@@ -181,7 +183,9 @@ def stuck_backups(cluster: ClusterRef, backups: Sequence[Mapping[str, Any]]) -> 
     )
 
 
-def native_plan(cluster: ClusterRef, name: str, method: Declared, others: Sequence[Declared]) -> Plan:
+def native_plan(
+    cluster: ClusterRef, name: str, method: DeclaredMethod, others: Sequence[DeclaredMethod]
+) -> Plan:
     """Return the plan for a backup by the operator. `others` are the other declared methods, for a note."""
     notes = ["nothing is written to the restic repository, and the operator handles retention"]
     if others:

@@ -355,7 +355,7 @@ def _seeding_container(member: str, pod: Mapping[str, Any]) -> str:
     return BOOTSTRAP_CONTAINER if is_bootstrapping(pod) else str(labels.get(LABEL_JOB_ROLE) or "")
 
 
-def seeding_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
+def describe_seeding(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
     """Describe for the user which pod is seeding (filling) the member's volume, or why none is.
 
     `jobs` are pods: the pods of the operator's Jobs, or the member's own pod.
@@ -370,7 +370,7 @@ def seeding_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
     return f"its operator is seeding it (pod {name_of(pod)} is {_pod_phase(pod)})"
 
 
-def unplaced_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
+def unschedulable_seeding_pod(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
     """Return the name of the pod that should seed the member's volume if it is unschedulable, else ""."""
     pod = _active_seeding_pod(member, jobs)
     return name_of(pod) if pod is not None and _why_unschedulable(pod) else ""

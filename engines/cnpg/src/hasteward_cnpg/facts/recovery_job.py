@@ -91,7 +91,7 @@ def logged_commit(log: str) -> datetime | None:
     return datetime.fromisoformat(match[1]) if match else None
 
 
-def state_of(pod: Json) -> str:
+def describe_recovery_pod(pod: Json) -> str:
     """Describe the state of a recovery pod for the user, as in ``pod x is Pending (ImagePullBackOff)``."""
     container = recovery_container(pod)
     if container and container.name == BOOTSTRAP_CONTAINER:
@@ -147,7 +147,7 @@ def failure_of(pod: Json, log: str, sidecar_log: str = "") -> HastewardError | N
         )
     # if the replay fails early, pg_ctl's error follows the server's own error and would hide it
     lines = (line for line in log.splitlines() if "pg_ctl: could not start server" not in line)
-    why = last_error(lines) or state_of(pod)
+    why = last_error(lines) or describe_recovery_pod(pod)
     # the operator reports only barman's exit status, and PostgreSQL takes its failure for the end of the WAL
     if errors := _BARMAN_ERROR.findall(both_logs):
         why += f" ({without_secrets(errors[-1])})"

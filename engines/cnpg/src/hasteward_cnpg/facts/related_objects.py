@@ -19,7 +19,7 @@ _FLUX = {
 
 
 @dataclass(frozen=True, slots=True)
-class Declared:
+class RelatedObject:
     """An object that refers to a cluster: a Pooler, Database, Publication or Subscription.
 
     `target` is its name in the server (empty for a Pooler), `database` the database that it is in. `wanted`
@@ -40,15 +40,15 @@ class RelatedObjects:
     manage the Cluster object and revert changes to it.
     """
 
-    poolers: tuple[Declared, ...] = ()
-    databases: tuple[Declared, ...] = ()
-    publications: tuple[Declared, ...] = ()
-    subscriptions: tuple[Declared, ...] = ()
+    poolers: tuple[RelatedObject, ...] = ()
+    databases: tuple[RelatedObject, ...] = ()
+    publications: tuple[RelatedObject, ...] = ()
+    subscriptions: tuple[RelatedObject, ...] = ()
     source: str | None = None
     keepers: tuple[str, ...] = ()
 
 
-def parse_declared(bodies: Iterable[Body], cluster: str) -> tuple[Declared, ...]:
+def parse_declared(bodies: Iterable[Body], cluster: str) -> tuple[RelatedObject, ...]:
     """Parse the Poolers, Databases, Publications or Subscriptions that refer to `cluster`, sorted by name."""
     related = []
     for body in bodies:
@@ -57,7 +57,7 @@ def parse_declared(bodies: Iterable[Body], cluster: str) -> tuple[Declared, ...]
             continue
         target = str(spec.get("name") or "")
         related.append(
-            Declared(
+            RelatedObject(
                 name=name_of(body),
                 target=target,
                 database=str(spec.get("dbname") or target),
@@ -67,7 +67,7 @@ def parse_declared(bodies: Iterable[Body], cluster: str) -> tuple[Declared, ...]
     return tuple(sorted(related, key=lambda item: item.name))
 
 
-def keepers(body: Body) -> tuple[str, ...]:
+def gitops_managers(body: Body) -> tuple[str, ...]:
     """Name the Argo CD and Flux objects that manage `body`, and would therefore revert changes to it."""
     metadata = mapping(body.get("metadata"))
     labels = mapping(metadata.get("labels"))

@@ -77,7 +77,7 @@ def parse_repair_inputs(
     )
 
 
-def operator_version(pods: Mapping[str, Mapping[str, Any]]) -> Version | None:
+def oldest_operator_version(pods: Mapping[str, Mapping[str, Any]]) -> Version | None:
     """Return the lowest operator version (major, minor) that created one of `pods`, or None if unknown."""
     versions = []
     for pod in pods.values():

@@ -92,7 +92,7 @@ class Captured:
     tablespaces: Mapping[str, str]
 
 
-def captured(manifest: Manifest) -> Captured:
+def parse_capture(manifest: Manifest) -> Captured:
     """Parse the catalog that `hasteward_cnpg.capture` wrote into the manifest of a member's captured files.
 
     Raises ValueError if the catalog is invalid.
@@ -158,7 +158,7 @@ def extract_plan(cluster: ClusterRef, capture: Captured, snapshot: str, image: s
     )
 
 
-def recovered(position: Any, capture: Captured) -> str:
+def recovery_shortfall(position: Any, capture: Captured) -> str:
     """Return a message if the scratch server's `position` is short of the end of the captured WAL, else
     "".
     """

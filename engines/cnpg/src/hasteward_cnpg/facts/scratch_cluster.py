@@ -150,7 +150,7 @@ def parse_version(text: str) -> tuple[int, ...]:
     return tuple(map(int, re.findall(r"\d+", text)))
 
 
-def operator_version(pods: Iterable[Json]) -> tuple[int, ...]:
+def newest_operator_version(pods: Iterable[Json]) -> tuple[int, ...]:
     """Return the newest operator version that created one of `pods`, or ``()`` if no pod names a version."""
     versions = [mapping(pod["metadata"].get("annotations")).get(OPERATOR_VERSION, "") for pod in pods]
     return max(map(parse_version, versions), default=())
@@ -168,7 +168,7 @@ def _service_account_fields(source: Json, pods: Iterable[Json], archive: Archive
     matter. Before CloudNativePG 1.29 Clusters cannot share an account, and the source's fields are copied.
     """
     account_fields = _pick(source["spec"], ("serviceAccountName", "serviceAccountTemplate"))
-    if operator_version(pods) >= (1, 29) and (account_fields or archive.uses_cloud_identity):
+    if newest_operator_version(pods) >= (1, 29) and (account_fields or archive.uses_cloud_identity):
         return {"serviceAccountName": account_fields.get("serviceAccountName") or name_of(source)}
     return account_fields
 

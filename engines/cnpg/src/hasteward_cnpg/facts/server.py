@@ -261,7 +261,7 @@ def _parse_slot(row: Mapping[str, Any]) -> Slot:
     )
 
 
-def streams_damaged(member: MemberEvidence, primary: ServerFacts) -> bool:
+def is_damaged_but_streaming(member: MemberEvidence, primary: ServerFacts) -> bool:
     """Return whether damaged files make the member refuse logins, although the primary streams WAL to it.
 
     A member of a replica cluster may connect under the same name, but does not use this member's slot. So the
@@ -273,7 +273,7 @@ def streams_damaged(member: MemberEvidence, primary: ServerFacts) -> bool:
     return Trouble.NO_LOGIN in member.troubles and states == ["streaming"] and not has_inactive_slot
 
 
-def commits_need(primary: ServerFacts, member: str) -> bool:
+def is_needed_for_commits(primary: ServerFacts, member: str) -> bool:
     """Return whether stopping `member` would block commits, for lack of synchronous standbys.
 
     The result is False if commits are blocked already.
@@ -290,7 +290,7 @@ def commits_need(primary: ServerFacts, member: str) -> bool:
     return without_member.lacking > 0
 
 
-def not_following(server: ServerFacts, primary: ServerFacts) -> str:
+def why_not_following(server: ServerFacts, primary: ServerFacts) -> str:
     """Return why a running standby does not stream the primary's timeline, or "" if it does."""
     receiver = server.receiver
     if receiver is None:

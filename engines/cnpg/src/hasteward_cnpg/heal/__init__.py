@@ -16,19 +16,28 @@ from hasteward import (
     walk,
 )
 from hasteward_cnpg.heal.client import ClusterClient
-from hasteward_cnpg.heal.data import Adopt, Capture, Clone, Discard, Empty, Rewind, Verify, VolumeMaintenance
-from hasteward_cnpg.heal.hold import Hold
+from hasteward_cnpg.heal.isolation import FenceReplica, Pause, Remove
 from hasteward_cnpg.heal.pods import HelperPod, MarkUnrecoverable, Rejoin, Restart
 from hasteward_cnpg.heal.promote import promotion_steps
 from hasteward_cnpg.heal.recheck import Rechecked
 from hasteward_cnpg.heal.recycle import Recycle
 from hasteward_cnpg.heal.replace import ReplaceVolumes
+from hasteward_cnpg.heal.rollback_guard import RollbackGuard
 from hasteward_cnpg.heal.space import relief_handlers
-from hasteward_cnpg.heal.switches import FenceReplica, Pause, Remove
 from hasteward_cnpg.heal.unfence import Unfence
 from hasteward_cnpg.heal.unpause import can_unpause, unpause
-from hasteward_cnpg.plan.acts import Kind
-from hasteward_cnpg.plan.space import SpaceKind
+from hasteward_cnpg.heal.volumes import (
+    AdoptNewData,
+    CaptureFiles,
+    Clone,
+    DeleteData,
+    DiscardOldData,
+    Rewind,
+    VerifyData,
+    VolumeMaintenance,
+)
+from hasteward_cnpg.plan.acts import StepKind
+from hasteward_cnpg.plan.space import SpaceStepKind
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
@@ -44,35 +53,38 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     else:
         make_handlers = promotion_steps if target.remediation is Remediation.PROMOTE else _replica_steps
         handlers = {kind.value: step for kind, step in make_handlers(client, order.captures).items()}
-        handlers |= {Kind.UNFENCE: Unfence(client), SpaceKind.RECYCLE: Recycle(client)}
+        handlers |= {StepKind.UNFENCE: Unfence(client), SpaceStepKind.RECYCLE: Recycle(client)}
     if order.only_pause and can_unpause(order.journal.record):
         unpause(context, order.journal.record, handlers)
         return
     if order.direction is Direction.BACK and not order.force:
-        handlers |= {kind: Hold(handlers[kind], client, order.report) for kind in (Kind.FENCE, Kind.PAUSE)}
+        handlers |= {
+            kind: RollbackGuard(handlers[kind], client, order.report)
+            for kind in (StepKind.FENCE, StepKind.PAUSE)
+        }
     walk(context, order, handlers)
 
 
-def _replica_steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
+def _replica_steps(client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:
     """Return the handlers for the repair of one replica, by kind of step."""
-    isolation: dict[Kind, StepHandler] = {
-        Kind.FENCE: FenceReplica(client),
-        Kind.PAUSE: Pause(client),
-        Kind.REMOVE: Remove(client),
-        Kind.HELPER: HelperPod(client),
+    isolation: dict[StepKind, StepHandler] = {
+        StepKind.FENCE: FenceReplica(client),
+        StepKind.PAUSE: Pause(client),
+        StepKind.REMOVE: Remove(client),
+        StepKind.HELPER: HelperPod(client),
     }
     volumes = VolumeMaintenance(client, isolation)
     return {
         **isolation,
-        Kind.RESTART: Restart(client),
-        Kind.MARK_UNRECOVERABLE: MarkUnrecoverable(client),
-        Kind.VERIFY: Verify(volumes),
-        Kind.CAPTURE: Capture(volumes, captures),
-        Kind.REWIND: Rechecked(Rewind(volumes), volumes),
-        Kind.EMPTY: Rechecked(Empty(volumes), volumes),
-        Kind.CLONE: Rechecked(Clone(volumes), volumes),
-        Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
-        Kind.REPLACE: ReplaceVolumes(volumes),
-        Kind.REJOIN: Rejoin(client),
-        Kind.DISCARD: Discard(client),
+        StepKind.RESTART: Restart(client),
+        StepKind.MARK_UNRECOVERABLE: MarkUnrecoverable(client),
+        StepKind.VERIFY: VerifyData(volumes),
+        StepKind.CAPTURE: CaptureFiles(volumes, captures),
+        StepKind.REWIND: Rechecked(Rewind(volumes), volumes),
+        StepKind.EMPTY: Rechecked(DeleteData(volumes), volumes),
+        StepKind.CLONE: Rechecked(Clone(volumes), volumes),
+        StepKind.ADOPT: Rechecked(AdoptNewData(volumes), volumes),
+        StepKind.REPLACE: ReplaceVolumes(volumes),
+        StepKind.REJOIN: Rejoin(client),
+        StepKind.DISCARD: DiscardOldData(client),
     }

@@ -10,7 +10,7 @@ from hasteward_cnpg.heal.client import ClusterClient
 
 
 @dataclass(frozen=True, slots=True)
-class Step(StepHandler):
+class BaseStep(StepHandler):
     """Base of the step handlers. By default a step needs no preparation and has nothing to undo."""
 
     client: ClusterClient

@@ -25,7 +25,7 @@ from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
 from hasteward_cnpg.facts.objects import failed_join, is_bootstrapping, mapping, name_of, parse_pod, uid_of
-from hasteward_cnpg.facts.server import not_following
+from hasteward_cnpg.facts.server import why_not_following
 from hasteward_cnpg.resources import (
     CA_MOUNT,
     CLUSTERS,
@@ -296,7 +296,7 @@ class ClusterClient:
             return f"{facts.current_primary} is not a primary with the same system identifier"
         if not server.in_recovery:
             return "" if member == facts.current_primary else f"{member} accepts writes"
-        return not_following(server, primary)
+        return why_not_following(server, primary)
 
     def _why_not_started(self, context: EngineContext, member: str) -> str:
         """Return what the operator has yet to do before the member's server can start; "" if nothing."""

@@ -22,16 +22,16 @@ from hasteward_cnpg.analyse import Standing, analyse
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect import collect, read_cluster
 from hasteward_cnpg.facts.objects import mapping, parse_pod
-from hasteward_cnpg.heal.base import Step, claims_of, helper_of
+from hasteward_cnpg.heal.base import BaseStep, claims_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import UNRECOVERABLE
 
 #: seconds between messages while waiting
 _REPORT_SECONDS = 15.0
 
 
-class Restart(Step):
+class Restart(BaseStep):
     """Deletes a pod; the operator recreates it on the same volumes, which also ends a back-off."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -56,7 +56,7 @@ class Restart(Step):
         self.client.delete_pod(context, act.member)
 
 
-class MarkUnrecoverable(Step):
+class MarkUnrecoverable(BaseStep):
     """Asks the operator to delete a member without data and to clone it again."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -98,7 +98,7 @@ class MarkUnrecoverable(Step):
             context.kubernetes.patch(PODS, self.client.cluster.namespace, act.member, {"metadata": change})
 
 
-class HelperPod(Step):
+class HelperPod(BaseStep):
     """A helper pod with exclusive use of the member's volumes."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -127,7 +127,7 @@ class HelperPod(Step):
         end_helper(context, self.client.cluster.namespace, helper_of(self.client.cluster, act).name)
 
 
-class Rejoin(Step):
+class Rejoin(BaseStep):
     """Waits until a member streams."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
@@ -190,7 +190,7 @@ class Rejoin(Step):
         """
         member = record.target.member
         cluster = self.client.cluster
-        if any(entry.act.kind in {Kind.REPLACE, Kind.MARK_UNRECOVERABLE} for entry in record.entries):
+        if any(entry.act.kind in {StepKind.REPLACE, StepKind.MARK_UNRECOVERABLE} for entry in record.entries):
             return ""
         facts = read_cluster(context, cluster)
         if member not in facts.diverged or not facts.is_fenced(member):

@@ -22,7 +22,7 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.collect import cluster_body, read_cluster
-from hasteward_cnpg.collect.files import Place, read_files
+from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
@@ -31,34 +31,24 @@ from hasteward_cnpg.facts.scratch import RUN
 from hasteward_cnpg.facts.timeline import BRANCH, READ_WAL_FILE, history_name, settings
 from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
-from hasteward_cnpg.heal.data import (
-    Adopt,
-    Rewind,
-    VolumeMaintenance,
-    arguments,
-    run_script,
-)
-from hasteward_cnpg.heal.pods import Rejoin
-from hasteward_cnpg.heal.recheck import Rechecked
-from hasteward_cnpg.heal.replace import ReplaceVolumes
-from hasteward_cnpg.heal.stopped import (
+from hasteward_cnpg.heal.cluster_stop import (
     CaptureStopped,
-    Client,
     ClusterStep,
-    OneMember,
-    OwnVolumes,
     PauseAll,
+    PerMemberStep,
+    PromotionClient,
+    PromotionHelperPod,
     RemovePod,
     Reread,
     StopServer,
 )
-from hasteward_cnpg.heal.switches import (
-    Pause,
-    Remove,
-    update_cluster,
-)
+from hasteward_cnpg.heal.isolation import Pause, Remove, update_cluster
+from hasteward_cnpg.heal.pods import Rejoin
+from hasteward_cnpg.heal.recheck import Rechecked
+from hasteward_cnpg.heal.replace import ReplaceVolumes
 from hasteward_cnpg.heal.unfence import lift_fence
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.heal.volumes import AdoptNewData, Rewind, VolumeMaintenance, run_script, script_arguments
+from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import (
     CLUSTER_STATUS,
     LABEL_INSTANCE_ROLE,
@@ -71,15 +61,15 @@ _PRIMARY_FIELDS = ("currentPrimary", "targetPrimary", "currentPrimaryTimestamp",
 
 
 @dataclass(frozen=True, slots=True)
-class Branch:
+class StartTimeline:
     """Starts a new timeline at the end of the member's WAL, in its helper pod."""
 
     volumes: VolumeMaintenance
-    client: Client
+    client: PromotionClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the timeline and the end of the member's WAL, so that `do` can check its recovery."""
-        files = read_files(context, Place(self.volumes.helper(record), act.args["data"]))
+        files = read_files(context, DataLocation(self.volumes.helper(record), act.args["data"]))
         if not isinstance(files, Known):
             raise RunFailed(f"the files of {act.member} could not be read: {files}", code="heal.unread")
         position = files.value.position
@@ -132,18 +122,18 @@ def _files_as_arguments(files: Mapping[str, str]) -> list[str]:
     return encoded
 
 
-def _remove_recreated_pods(context: EngineContext, client: Client, record: Record) -> None:
+def _remove_recreated_pods(context: EngineContext, client: PromotionClient, record: Record) -> None:
     """Delete the pods of fenced members that a late reconciliation has recreated.
 
     The operator would wait for them to become ready before it creates the pod of the new primary.
     """
     facts = read_cluster(context, client.cluster)
     for entry in record.entries:
-        if entry.act.kind == Kind.REMOVE and facts.is_fenced(entry.act.member):
+        if entry.act.kind == StepKind.REMOVE and facts.is_fenced(entry.act.member):
             Remove(client).do(context, entry.act, record, entry.memo)
 
 
-class Name(ClusterStep):
+class NamePrimary(ClusterStep):
     """Names the member as the primary. No instance manager runs that could react to it."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -193,10 +183,10 @@ class Name(ClusterStep):
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
+class StartPrimary:
     """Has the operator create the pod of the new primary, and none for the others yet."""
 
-    client: Client
+    client: PromotionClient
     pause: Pause
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -215,7 +205,7 @@ class Start:
         again, so that the other members get no pods yet.
         """
         del memo
-        pause_entry = entry_of(record, Kind.PAUSE)
+        pause_entry = entry_of(record, StepKind.PAUSE)
         if self._why_not_writable(context, act, record):
             if self.client.pod(context, act.member) is None:
                 self.pause.do(context, pause_entry.act, record, pause_entry.memo)
@@ -273,7 +263,7 @@ class Start:
         """
 
 
-class Follow(Rewind):
+class FollowNewPrimary(Rewind):
     """Rewinds a member to the new primary, or clones it, and adds the history of the new timeline."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -288,35 +278,35 @@ class Follow(Rewind):
         primary = pod_of(client.cluster, record.preconditions["primary"])
         text = run_script(context, primary, argv, what=f"reading {name}")
         files = {**json.loads(act.args["histories"]), name: text}
-        argv = shell.script(shell.HISTORIES, *arguments(act, *_files_as_arguments(files)))
+        argv = shell.script(shell.HISTORIES, *script_arguments(act, *_files_as_arguments(files)))
         run_script(context, self.volumes.helper(record), argv, what=f"adding {name}")
 
 
-def promotion_steps(cluster_client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
+def promotion_steps(cluster_client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:
     """Return the handlers for a promotion, by kind of step."""
-    client = Client(cluster_client.cluster)
+    client = PromotionClient(cluster_client.cluster)
     pause = PauseAll(client)
-    helper = OwnVolumes(client)
-    isolation: dict[Kind, StepHandler] = {
-        Kind.FENCE: StopServer(client),
-        Kind.PAUSE: pause,
-        Kind.REMOVE: RemovePod(client, helper),
-        Kind.HELPER: helper,
+    helper = PromotionHelperPod(client)
+    isolation: dict[StepKind, StepHandler] = {
+        StepKind.FENCE: StopServer(client),
+        StepKind.PAUSE: pause,
+        StepKind.REMOVE: RemovePod(client, helper),
+        StepKind.HELPER: helper,
     }
     volumes = VolumeMaintenance(client, isolation)
-    member_steps: dict[Kind, StepHandler] = {
+    member_steps: dict[StepKind, StepHandler] = {
         **isolation,
-        Kind.HELPER: Rechecked(helper, volumes),
-        Kind.CAPTURE: CaptureStopped(volumes, captures),
-        Kind.BRANCH: Branch(volumes, client),
-        Kind.REWIND: Rechecked(Follow(volumes), volumes),
-        Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
-        Kind.REPLACE: ReplaceVolumes(volumes),
-        Kind.REJOIN: Rejoin(client),
+        StepKind.HELPER: Rechecked(helper, volumes),
+        StepKind.CAPTURE: CaptureStopped(volumes, captures),
+        StepKind.BRANCH: StartTimeline(volumes, client),
+        StepKind.REWIND: Rechecked(FollowNewPrimary(volumes), volumes),
+        StepKind.ADOPT: Rechecked(AdoptNewData(volumes), volumes),
+        StepKind.REPLACE: ReplaceVolumes(volumes),
+        StepKind.REJOIN: Rejoin(client),
     }
-    cluster_steps: dict[Kind, StepHandler] = {
-        Kind.REREAD: Reread(client),
-        Kind.NAME: Name(client),
-        Kind.START: Start(client, pause),
+    cluster_steps: dict[StepKind, StepHandler] = {
+        StepKind.REREAD: Reread(client),
+        StepKind.NAME: NamePrimary(client),
+        StepKind.START: StartPrimary(client, pause),
     }
-    return {kind: OneMember(step, client) for kind, step in member_steps.items()} | cluster_steps
+    return {kind: PerMemberStep(step, client) for kind, step in member_steps.items()} | cluster_steps

@@ -20,14 +20,14 @@ from hasteward import (
     StepDone,
     StepHandler,
 )
-from hasteward_cnpg.analyse.authority import CONTAINED, judge
+from hasteward_cnpg.analyse.authority import CONTAINED, decide_authority
 from hasteward_cnpg.collect import read_cluster, reread
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.facts.objects import parse_pod
 from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import POLL_SECONDS
-from hasteward_cnpg.heal.data import VolumeMaintenance
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.heal.volumes import VolumeMaintenance
+from hasteward_cnpg.plan.acts import StepKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class Rechecked:
         """
         if first_irreversible := record.point_of_no_return:
             self._check_member(context, act.member, record)
-            if act.reversal is Reversal.FORWARD_ONLY and act.kind != Kind.ADOPT:
+            if act.reversal is Reversal.FORWARD_ONLY and act.kind != StepKind.ADOPT:
                 self._await_primary(context, act, record)
             if act == first_irreversible.act:
                 self._check_data(context, act, record)
@@ -86,7 +86,7 @@ class Rechecked:
             return
         text = "the cluster has lost its primary: resuming reconciliation until it has one"
         context.reporter.emit(StepDone("heal", text))
-        for kind in (Kind.HELPER, Kind.PAUSE):
+        for kind in (StepKind.HELPER, StepKind.PAUSE):
             entry = entry_of(record, kind)
             self.volumes.isolation[kind].undo(context, entry.act, record, entry.memo)
         deadline = context.clock.monotonic() + context.tuning.heal_seconds
@@ -118,7 +118,7 @@ class Rechecked:
             client.planned_donor(context, record)
             if client.pod(context, act.member) is None:
                 return
-        place = Place(self.volumes.isolate(context, record), act.args["data"])
-        standing = judge(reread(context, client.cluster, act.member, place)).standing
+        place = DataLocation(self.volumes.isolate(context, record), act.args["data"])
+        standing = decide_authority(reread(context, client.cluster, act.member, place)).standing
         if standing.get(act.member) not in CONTAINED:
             raise client.overtaken(f"{act.member} may have commits that the primary lacks")

@@ -27,10 +27,10 @@ from hasteward_cnpg.facts.files import segment_name
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS, MARK_SAVED, REMOVE_OLDER
 from hasteward_cnpg.facts.shell import SERVES, script
-from hasteward_cnpg.heal.base import Step
+from hasteward_cnpg.heal.base import BaseStep
 from hasteward_cnpg.heal.client import POLL_SECONDS
-from hasteward_cnpg.heal.data import run_script
 from hasteward_cnpg.heal.primary import PrimaryClient
+from hasteward_cnpg.heal.volumes import run_script
 from hasteward_cnpg.resources import (
     DATA_DIRECTORY,
     SUPERUSER,
@@ -50,7 +50,7 @@ OLDEST_SQL = (
 )
 
 
-def drop_slot(name: str) -> str:
+def drop_slot_sql(name: str) -> str:
     """Return the SQL statement that drops a physical replication slot, if it exists and is not in use."""
     which = f"slot_name = {literal(name)} AND database IS NULL AND NOT active"
     return f"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE {which}"  # noqa: S608  quoted
@@ -77,7 +77,7 @@ def warn_of_gap(context: EngineContext, cluster: ClusterRef, ordinal: int, snaps
     context.reporter.emit(Warned("heal.archive_gap", text))
 
 
-class _OnPrimary(Step):
+class _OnPrimary(BaseStep):
     """Base of the steps on the running primary."""
 
     client: PrimaryClient
@@ -90,7 +90,7 @@ class _OnPrimary(Step):
 
 
 @dataclass(frozen=True, slots=True)
-class SaveReady(_OnPrimary):
+class SaveUnarchivedWal(_OnPrimary):
     """Saves the unarchived WAL while the server runs. An undo leaves the snapshot.
 
     That is safe because nothing writes to a segment that waits for the archive.
@@ -131,7 +131,7 @@ class MarkSaved(_OnPrimary):
         run_script(context, pod, argv, what="marking the saved WAL")
 
 
-class Recycle(Step):
+class Recycle(BaseStep):
     """Makes a checkpoint on the running primary, so that it removes WAL that is no longer retained."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -167,7 +167,7 @@ class Recycle(Step):
         return "" if free >= segment_bytes else f"{human(free)} free"
 
 
-class DropCopies(Step):
+class DropSlotCopies(BaseStep):
     """Drops the standbys' copies of the replication slots that were given up.
 
     The operator does not: it recreates the original slot without a position, and leaves the copies of such a
@@ -204,7 +204,7 @@ class DropCopies(Step):
         if not server.in_recovery:  # it was promoted since the plan, so these are no copies
             return
         for slot in slots:
-            _run_sql(context, pod, drop_slot(slot))
+            _run_sql(context, pod, drop_slot_sql(slot))
         if _free_bytes(context, pod) >= _CHECKPOINT_BYTES:
             _run_sql(context, pod, "CHECKPOINT")
         # a standby removes no WAL unless it has replayed a checkpoint since its last restartpoint

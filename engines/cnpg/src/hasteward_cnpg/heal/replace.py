@@ -9,9 +9,9 @@ from hasteward import PERSISTENT_VOLUME_CLAIMS, Act, ApiNotFound, EngineContext,
 from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.facts.objects import parse_volumes
 from hasteward_cnpg.heal.base import claims_of, entry_of
-from hasteward_cnpg.heal.data import VolumeMaintenance
 from hasteward_cnpg.heal.recheck import Rechecked
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.heal.volumes import VolumeMaintenance
+from hasteward_cnpg.plan.acts import StepKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class ReplaceVolumes(StepHandler):
             raise client.overtaken(f"the volume of {act.member} was detached or replaced")
         if act.member in claims.owners:
             Rechecked(_DeleteDataClaim(self.volumes), self.volumes).do(context, act, record, memo)
-        for claim in claims_of(entry_of(record, Kind.HELPER).act):
+        for claim in claims_of(entry_of(record, StepKind.HELPER).act):
             if claim != act.member:
                 _delete_claim(context, client.cluster.namespace, claim)
 

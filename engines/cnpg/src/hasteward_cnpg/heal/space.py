@@ -36,15 +36,22 @@ from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_fences, parse_pod
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
 from hasteward_cnpg.facts.shell import script
-from hasteward_cnpg.heal.base import Step, entry_of, helper_of
+from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.client import POLL_SECONDS
-from hasteward_cnpg.heal.data import run_tool
+from hasteward_cnpg.heal.isolation import Fence, Pause, read_annotation
 from hasteward_cnpg.heal.pods import HelperPod
 from hasteward_cnpg.heal.primary import PrimaryClient
-from hasteward_cnpg.heal.recycle import DropCopies, MarkSaved, Recycle, SaveReady, drop_slot, warn_of_gap
-from hasteward_cnpg.heal.switches import Fence, Pause, annotation
-from hasteward_cnpg.plan.acts import Kind
-from hasteward_cnpg.plan.space import SpaceKind
+from hasteward_cnpg.heal.recycle import (
+    DropSlotCopies,
+    MarkSaved,
+    Recycle,
+    SaveUnarchivedWal,
+    drop_slot_sql,
+    warn_of_gap,
+)
+from hasteward_cnpg.heal.volumes import run_tool
+from hasteward_cnpg.plan.acts import StepKind
+from hasteward_cnpg.plan.space import SpaceStepKind
 from hasteward_cnpg.resources import (
     FENCED_INSTANCES,
     WAL_DIRECTORY,
@@ -52,7 +59,7 @@ from hasteward_cnpg.resources import (
 from hasteward_sql.postgresql.facts.quoting import literal
 
 #: the steps that keep every other server off the volumes, in their order
-_ISOLATION = (Kind.PAUSE, Kind.FENCE, SpaceKind.CLAIM, Kind.HELPER)
+_ISOLATION = (StepKind.PAUSE, StepKind.FENCE, SpaceStepKind.CLAIM, StepKind.HELPER)
 #: the operator creates a pod within seconds, unless something prevents it
 _POD_SECONDS = 60.0
 
@@ -61,24 +68,24 @@ def relief_handlers(cluster: ClusterRef, member: str, captures: Captures) -> dic
     """Return the handlers for freeing space on the full primary `member`, by kind of step."""
     client = PrimaryClient(cluster, member)
     isolation: dict[str, StepHandler] = {
-        Kind.PAUSE.value: PausePrimary(client),
-        Kind.FENCE.value: FencePrimary(client),
-        SpaceKind.CLAIM.value: SpareClaim(client),
-        Kind.HELPER.value: HelperPod(client),
+        StepKind.PAUSE.value: PausePrimary(client),
+        StepKind.FENCE.value: FencePrimary(client),
+        SpaceStepKind.CLAIM.value: SpareClaim(client),
+        StepKind.HELPER.value: HelperPod(client),
     }
     shrinking: dict[str, StepHandler] = {
-        SpaceKind.SAVE_WAL.value: SaveWal(client, isolation, captures),
-        SpaceKind.CHECKPOINT.value: Checkpoint(client, isolation),
-        SpaceKind.DROP_COPIES.value: DropCopies(client),
+        SpaceStepKind.SAVE_WAL.value: SaveWal(client, isolation, captures),
+        SpaceStepKind.CHECKPOINT.value: Checkpoint(client, isolation),
+        SpaceStepKind.DROP_COPIES.value: DropSlotCopies(client),
     }
     return {
         **isolation,
         **shrinking,
-        SpaceKind.MOVE_WAL.value: MoveWal(client, isolation, shrinking),
-        SpaceKind.SERVE.value: Serve(client),
-        SpaceKind.SAVE_READY.value: SaveReady(client, captures),
-        SpaceKind.MARK_SAVED.value: MarkSaved(client),
-        SpaceKind.RECYCLE.value: Recycle(client),
+        SpaceStepKind.MOVE_WAL.value: MoveWal(client, isolation, shrinking),
+        SpaceStepKind.SERVE.value: AwaitWrites(client),
+        SpaceStepKind.SAVE_READY.value: SaveUnarchivedWal(client, captures),
+        SpaceStepKind.MARK_SAVED.value: MarkSaved(client),
+        SpaceStepKind.RECYCLE.value: Recycle(client),
     }
 
 
@@ -105,7 +112,7 @@ class FencePrimary(Fence):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the fence annotation for an undo. Raise Refused if somebody else has fenced the primary."""
         self.client.check_primary(context, record)
-        text = annotation(context, self.client, FENCED_INSTANCES)
+        text = read_annotation(context, self.client, FENCED_INSTANCES)
         fenced, parse_error = parse_fences(text or "")
         if parse_error or fenced & {act.member, "*"}:
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
@@ -118,7 +125,7 @@ class FencePrimary(Fence):
         """
         if self.client.pod(context, act.member) is None:
             # without the fence, the operator would fail over instead of recreating the pod
-            pause = entry_of(record, Kind.PAUSE)
+            pause = entry_of(record, StepKind.PAUSE)
             Pause(self.client).undo(context, pause.act, record, pause.memo)
             deadline = context.clock.monotonic() + _POD_SECONDS
             while not self.client.pod_uid(context, act.member) and context.clock.monotonic() < deadline:
@@ -127,7 +134,7 @@ class FencePrimary(Fence):
         self.client.restart_if_stuck(context)
 
 
-class SpareClaim(Step):
+class SpareClaim(BaseStep):
     """Creates the PVC of the temporary volume for the WAL."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -159,7 +166,7 @@ class _NoRoom(RunFailed):
 
 
 @dataclass(frozen=True, slots=True)
-class _WalStep(Step):
+class _WalStep(BaseStep):
     """Base of the steps in the helper pod. `isolation` are the handlers of `_ISOLATION`."""
 
     client: PrimaryClient
@@ -173,7 +180,7 @@ class _WalStep(Step):
         for kind in _ISOLATION:
             entry = entry_of(record, kind)
             self.isolation[kind].do(context, entry.act, record, entry.memo)
-        return helper_of(self.client.cluster, entry_of(record, Kind.HELPER).act)
+        return helper_of(self.client.cluster, entry_of(record, StepKind.HELPER).act)
 
     def run(
         self, context: EngineContext, record: Record, script_text: str, act: Act, *extra_args: str
@@ -285,7 +292,7 @@ class Checkpoint(_WalStep):
         del memo
         if self.client.runs_again(context):
             return
-        drop = [drop_slot(slot) for slot in json.loads(act.args.get("drop", "[]"))]
+        drop = [drop_slot_sql(slot) for slot in json.loads(act.args.get("drop", "[]"))]
         advance = [
             f"SELECT pg_replication_slot_advance({literal(slot)}, {literal(position)})"
             for slot, position in sorted(json.loads(act.args["slots"]).items())
@@ -296,7 +303,7 @@ class Checkpoint(_WalStep):
         """Do nothing: the checkpoint has changed no data, and the WAL that it removed is not needed."""
 
 
-class Serve(Step):
+class AwaitWrites(BaseStep):
     """Waits until the primary accepts writes."""
 
     client: PrimaryClient

@@ -6,9 +6,9 @@ import json
 
 from hasteward import Act, EngineContext, Json, Memo, Record
 from hasteward_cnpg.facts.objects import parse_cluster
-from hasteward_cnpg.heal.base import Step
+from hasteward_cnpg.heal.base import BaseStep
 from hasteward_cnpg.heal.client import ClusterClient
-from hasteward_cnpg.heal.switches import update_cluster
+from hasteward_cnpg.heal.isolation import update_cluster
 from hasteward_cnpg.resources import FENCED_INSTANCES
 
 
@@ -27,7 +27,7 @@ def lift_fence(context: EngineContext, client: ClusterClient, member: str) -> No
     update_cluster(context, client, change)
 
 
-class Unfence(Step):
+class Unfence(BaseStep):
     """Lets a member start once the data that was fenced has been replaced."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from hasteward import ActState, EngineContext, Record, StepHandler
-from hasteward_cnpg.plan.acts import Kind
+from hasteward_cnpg.plan.acts import StepKind
 
 
 def can_unpause(record: Record) -> bool:
@@ -14,8 +14,10 @@ def can_unpause(record: Record) -> bool:
     It may if a replica is overwritten in place, or once all its PVCs are deleted. A promotion and the repair
     of a full primary need their pause to the end.
     """
-    in_place = any(entry.act.kind == Kind.ADOPT for entry in record.entries)
-    deleted = any(entry.act.kind == Kind.REPLACE and entry.state is ActState.DONE for entry in record.entries)
+    in_place = any(entry.act.kind == StepKind.ADOPT for entry in record.entries)
+    deleted = any(
+        entry.act.kind == StepKind.REPLACE and entry.state is ActState.DONE for entry in record.entries
+    )
     return record.target.remediation.overwrites and (in_place or deleted)
 
 
@@ -26,5 +28,5 @@ def unpause(context: EngineContext, record: Record, handlers: Mapping[str, StepH
     change. The journal stays as it is, because each step on the volumes pauses reconciliation again.
     """
     for entry in reversed(record.entries):
-        if entry.begun and entry.act.kind in {Kind.HELPER, Kind.PAUSE}:
+        if entry.begun and entry.act.kind in {StepKind.HELPER, StepKind.PAUSE}:
             handlers[entry.act.kind].undo(context, entry.act, record, entry.memo)

@@ -29,12 +29,12 @@ from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.facts.archive import archive_of
 from hasteward_cnpg.facts.native import (
     BackupState,
-    Declared,
+    DeclaredMethod,
     Method,
     Phase,
     backup_body,
     backup_name,
-    declared,
+    declared_methods,
     native_plan,
     parse_backup,
     stuck_backups,
@@ -59,7 +59,7 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
             hint=commands.annotate(cluster, f"--overwrite {HIBERNATION}=off"),
             code="native.hibernated",
         )
-    methods = declared(body)
+    methods = declared_methods(body)
     method = _choose_method(context, cluster, methods)
     if method.method is Method.OBJECT_STORE and facts.archive_error:
         raise Refused(
@@ -110,7 +110,9 @@ def _stuck_error(cluster: ClusterRef, names: Sequence[str]) -> RunFailed:
     )
 
 
-def _choose_method(context: EngineContext, cluster: ClusterRef, methods: Sequence[Declared]) -> Declared:
+def _choose_method(
+    context: EngineContext, cluster: ClusterRef, methods: Sequence[DeclaredMethod]
+) -> DeclaredMethod:
     """Return the declared backup method that ``--native-method`` asks for, or the first if it is not
     given.
     """

@@ -39,7 +39,7 @@ from hasteward_cnpg.resources import (
 _HELPER_SECONDS: Final = 24 * 3600
 
 
-class Kind(StrEnum):
+class StepKind(StrEnum):
     """The kinds of steps; `heal` implements them."""
 
     RESTART = "restart"
@@ -76,10 +76,10 @@ def rejoin(evidence: Evidence, member: str, primary: str, *, renamed: str = "") 
     if renamed:
         text = f"wait until the new member that replaces {member} streams ({renamed})"
         args = {"members": json.dumps(sorted(known.name for known in evidence.members))}
-    return Act("rejoin", Kind.REJOIN, member, text, Reversal.READ_ONLY, args)
+    return Act("rejoin", StepKind.REJOIN, member, text, Reversal.READ_ONLY, args)
 
 
-def lower_number(evidence: Evidence, member: str) -> str:
+def describe_lower_number(evidence: Evidence, member: str) -> str:
     """Describe the name that the member's replacement gets if a lower number is free; "" if none is free.
 
     From version 1.30 on, the operator gives a new member the lowest free number.
@@ -92,11 +92,11 @@ def lower_number(evidence: Evidence, member: str) -> str:
 def unfence(member: str) -> Act:
     """Return the step that lifts a fence which the member had before the repair."""
     text = f"lift the fence that {member} had before this repair"
-    return Act("unfence", Kind.UNFENCE, member, text, Reversal.FORWARD_ONLY, {"of": Kind.FENCE.value})
+    return Act("unfence", StepKind.UNFENCE, member, text, Reversal.FORWARD_ONLY, {"of": StepKind.FENCE.value})
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class VolumePlanner:
     """Plans the steps on a member's volumes, by which it is rewound to or cloned from `primary`."""
 
     cluster: ClusterRef
@@ -121,7 +121,7 @@ class Place:
             "tablespaces": json.dumps(self.inputs.tablespaces),
         }
 
-    def _act(self, kind: Kind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
+    def _act(self, kind: StepKind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
         return Act(kind.value, kind, self.member, text, reversal, args)
 
     def stop(self) -> list[Act]:
@@ -139,9 +139,9 @@ class Place:
         pause = f"pause reconciliation ({RECONCILIATION}: disabled)"
         remove = f"delete pod {self.member}; it is not recreated while reconciliation is paused"
         return [
-            self._act(Kind.FENCE, fence, Reversal.REVERSIBLE, flags),
-            self._act(Kind.PAUSE, pause, Reversal.REVERSIBLE, {}),
-            self._act(Kind.REMOVE, remove, Reversal.REVERSIBLE, {}),
+            self._act(StepKind.FENCE, fence, Reversal.REVERSIBLE, flags),
+            self._act(StepKind.PAUSE, pause, Reversal.REVERSIBLE, {}),
+            self._act(StepKind.REMOVE, remove, Reversal.REVERSIBLE, {}),
         ]
 
     def stop_to_read(self) -> list[Act]:
@@ -167,8 +167,8 @@ class Place:
         args = {"data": DATA_DIRECTORY, "empty": "yes" if empty else "no"}
         return [
             *self.stop(),
-            self._act(Kind.HELPER, helper, Reversal.REVERSIBLE, {"manifest": pod}),
-            self._act(Kind.VERIFY, verify, Reversal.READ_ONLY, args),
+            self._act(StepKind.HELPER, helper, Reversal.REVERSIBLE, {"manifest": pod}),
+            self._act(StepKind.VERIFY, verify, Reversal.READ_ONLY, args),
         ]
 
     def helper(self) -> Helper:
@@ -199,7 +199,7 @@ class Place:
     def capture(self) -> Act:
         """Return the step that saves all files on the member's volumes in the repository."""
         text = f"capture the data directory of {self.member}, which nothing writes to now, and verify it"
-        return self._act(Kind.CAPTURE, text, Reversal.READ_ONLY, self._args)
+        return self._act(StepKind.CAPTURE, text, Reversal.READ_ONLY, self._args)
 
     def rewind(self) -> list[Act]:
         """Return the steps that rewind the member to where its history diverged from the primary's."""
@@ -208,7 +208,10 @@ class Place:
             " that fails, clone it"
         )
         adopt = f"rename the rewound data of {self.member} back"
-        return [self._act(Kind.REWIND, text, Reversal.FORWARD_ONLY, self._args), self._adopt(adopt, "drop")]
+        return [
+            self._act(StepKind.REWIND, text, Reversal.FORWARD_ONLY, self._args),
+            self._adopt(adopt, "drop"),
+        ]
 
     def clone(self, *, kept: str, empty: bool) -> list[Act]:
         """Return the steps that replace the member's data with a clone of the primary.
@@ -224,12 +227,12 @@ class Place:
             )
             if empty:
                 adopt = f"rename the clone to the data directory of {name}, which is empty"
-            clone = self._act(Kind.CLONE, text, Reversal.REVERSIBLE, self._args)
+            clone = self._act(StepKind.CLONE, text, Reversal.REVERSIBLE, self._args)
             return [clone, self._adopt(adopt, "keep" if kept else "drop")]
         delete = f"delete the data of {name}: there may be no space to keep it beside a clone"
         return [
-            self._act(Kind.EMPTY, delete, Reversal.FORWARD_ONLY, self._args),
-            self._act(Kind.CLONE, text, Reversal.FORWARD_ONLY, self._args),
+            self._act(StepKind.EMPTY, delete, Reversal.FORWARD_ONLY, self._args),
+            self._act(StepKind.CLONE, text, Reversal.FORWARD_ONLY, self._args),
             self._adopt(f"rename the clone to the data directory of {name}", "drop"),
         ]
 
@@ -239,27 +242,27 @@ class Place:
         text = (
             f"delete the PVCs of {self.member} ({claims}); the operator clones {self.primary} onto new ones"
         )
-        return self._act(Kind.REPLACE, text, Reversal.FORWARD_ONLY, self._args)
+        return self._act(StepKind.REPLACE, text, Reversal.FORWARD_ONLY, self._args)
 
     def _adopt(self, text: str, old: str) -> Act:
         """Return the step that renames the new data into place. `old` is "keep" or "drop", for the old
         data.
         """
-        return self._act(Kind.ADOPT, text, Reversal.FORWARD_ONLY, {**self._args, "old": old})
+        return self._act(StepKind.ADOPT, text, Reversal.FORWARD_ONLY, {**self._args, "old": old})
 
     def release(self) -> list[Act]:
         """Return the steps that delete the helper pod, resume reconciliation and lift the member's fence."""
-        helper = self._release(Kind.HELPER, f"delete the helper pod on the volumes of {self.member}")
-        resume = self._release(Kind.PAUSE, "resume reconciliation; the operator recreates the pod")
+        helper = self._release(StepKind.HELPER, f"delete the helper pod on the volumes of {self.member}")
+        resume = self._release(StepKind.PAUSE, "resume reconciliation; the operator recreates the pod")
         if self.fenced:
             return [helper, resume, unfence(self.member)]
-        return [helper, resume, self._release(Kind.FENCE, f"remove our fence of {self.member}")]
+        return [helper, resume, self._release(StepKind.FENCE, f"remove our fence of {self.member}")]
 
-    def _release(self, kind: Kind, text: str) -> Act:
+    def _release(self, kind: StepKind, text: str) -> Act:
         """Return the step that undoes the earlier step of this kind once it is no longer needed."""
         return Act(f"release-{kind}", RELEASE, self.member, text, Reversal.READ_ONLY, {"of": kind.value})
 
     def discard(self) -> Act:
         """Return the step that deletes the member's old data once the member streams."""
         text = f"delete the old data on the volume of {self.member}, once it streams"
-        return self._act(Kind.DISCARD, text, Reversal.FORWARD_ONLY, self._args)
+        return self._act(StepKind.DISCARD, text, Reversal.FORWARD_ONLY, self._args)

@@ -13,7 +13,7 @@ from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_PODS, RECONCILIATION
 
 
-class Checked:
+class BasePlanner:
     """Base of the planners. The constructor refuses unless the operator would start a repaired member."""
 
     #: whether the operator has to recreate a pod

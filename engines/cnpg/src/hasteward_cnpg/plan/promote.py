@@ -37,8 +37,8 @@ from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
 from hasteward_cnpg.facts.scratch import ROOM
 from hasteward_cnpg.facts.timeline import NextTimeline, history_files
-from hasteward_cnpg.plan.acts import Kind, Place, lower_number, rejoin
-from hasteward_cnpg.plan.checks import Checked
+from hasteward_cnpg.plan.acts import StepKind, VolumePlanner, describe_lower_number, rejoin
+from hasteward_cnpg.plan.checks import BasePlanner
 
 #: for the socket and the log of the server that starts the timeline
 _SCRATCH: Final = Scratch(ROOM, 64 * 1024 * 1024)
@@ -57,7 +57,7 @@ def promotion_plan(
     return RepairPlan((treatment,), notes=(note,), gives_up=lifted)
 
 
-class _PromotionPlanner(Checked):
+class _PromotionPlanner(BasePlanner):
     """Builds the steps of a promotion. The constructor raises Refused if the promotion is impossible."""
 
     def __init__(
@@ -103,7 +103,7 @@ class _PromotionPlanner(Checked):
         names = [name for name in self._volume_planners if name != self._target.member]
         return sorted(names, key=lambda name: (name != self._facts.current_primary, ordinal_of(name) or 0))
 
-    def _volume_planner(self, member: MemberEvidence) -> Place:
+    def _volume_planner(self, member: MemberEvidence) -> VolumePlanner:
         """Return the planner of the steps on the member's volumes. Raise Refused if it has no usable
         volume.
         """
@@ -118,7 +118,7 @@ class _PromotionPlanner(Checked):
             text = f"{name} has no volume: remove it, and the operator creates a new member later"
             raise self._refuse("no_claim", text, commands.destroy(self._cluster, name))
         scratch = (_SCRATCH,) if name == self._target.member else ()
-        return Place(
+        return VolumePlanner(
             self._cluster,
             self._inputs,
             member=name,
@@ -158,11 +158,11 @@ class _PromotionPlanner(Checked):
         """
         promoted = self._target.member
         others = self._others
-        acts = [self._isolation_step(others[0], Kind.FENCE)] if others else []
-        acts.append(self._isolation_step(promoted, Kind.PAUSE))
-        acts += [self._isolation_step(name, Kind.FENCE) for name in (*others[1:], promoted)]
+        acts = [self._isolation_step(others[0], StepKind.FENCE)] if others else []
+        acts.append(self._isolation_step(promoted, StepKind.PAUSE))
+        acts += [self._isolation_step(name, StepKind.FENCE) for name in (*others[1:], promoted)]
         for name in (*read_in_helper, promoted):
-            acts += [self._isolation_step(name, Kind.REMOVE), self._isolation_step(name, Kind.HELPER)]
+            acts += [self._isolation_step(name, StepKind.REMOVE), self._isolation_step(name, StepKind.HELPER)]
         acts.append(self._reread_step())
         captured = [promoted] if self._target.capture else []
         captured += self._target.captures
@@ -177,10 +177,10 @@ class _PromotionPlanner(Checked):
         with_pod = [name for name in self._others if name not in read_in_helper]
         acts = [self._branch_step()]
         # The old primary comes last: while its pod exists, an undo starts it again without the operator.
-        acts += [self._isolation_step(name, Kind.REMOVE) for name in reversed(with_pod)]
+        acts += [self._isolation_step(name, StepKind.REMOVE) for name in reversed(with_pod)]
         acts += [
             self._name_primary_step(),
-            self._release_step(self._target.member, Kind.HELPER),
+            self._release_step(self._target.member, StepKind.HELPER),
             self._start_step(),
         ]
         return acts
@@ -194,11 +194,11 @@ class _PromotionPlanner(Checked):
         acts = []
         for name in others:
             if name not in read_in_helper:
-                acts.append(self._isolation_step(name, Kind.HELPER))
+                acts.append(self._isolation_step(name, StepKind.HELPER))
             acts += self._follow_steps(name)
-            acts.append(self._release_step(name, Kind.HELPER))
-        acts += [self._release_step(name, Kind.FENCE) for name in others]
-        acts.append(self._release_step(self._target.member, Kind.PAUSE))
+            acts.append(self._release_step(name, StepKind.HELPER))
+        acts += [self._release_step(name, StepKind.FENCE) for name in others]
+        acts.append(self._release_step(self._target.member, StepKind.PAUSE))
         acts += [self._rejoin_step(name) for name in others]
         return acts
 
@@ -221,19 +221,19 @@ class _PromotionPlanner(Checked):
             preconditions |= {f"pod {name}": inputs.pod, f"claim {name}": inputs.claim}
         return preconditions
 
-    def _isolation_step(self, name: str, kind: Kind) -> Act:
+    def _isolation_step(self, name: str, kind: StepKind) -> Act:
         """Return the member's fence, pause, remove or helper step, as an ordinary repair would plan it."""
         acts = self._volume_planners[name].quiesce(empty=False)
         return _with_member_id(next(act for act in acts if act.kind == kind))
 
-    def _act(self, kind: Kind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
+    def _act(self, kind: StepKind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
         """Return a step on the member to promote."""
         return Act(f"{kind}-{self._target.member}", kind, self._target.member, text, reversal, args)
 
     def _reread_step(self) -> Act:
         """Return the step that checks, with all servers stopped, that the promotion loses no commits."""
         text = f"read all members again, and check that promoting {self._target.member} loses none"
-        return self._act(Kind.REREAD, text, Reversal.READ_ONLY, self._volume_arguments())
+        return self._act(StepKind.REREAD, text, Reversal.READ_ONLY, self._volume_arguments())
 
     def _volume_arguments(self) -> dict[str, str]:
         """Return the arguments that all steps on the promoted member's volumes share: paths and the run's
@@ -260,7 +260,7 @@ class _PromotionPlanner(Checked):
             archive = f"the WAL archive was not checked for it, because {self._why_archive_unchecked}"
         text = f"recover {promoted} in the helper pod and start timeline {self._timeline}; {archive}"
         return self._act(
-            Kind.BRANCH,
+            StepKind.BRANCH,
             text,
             Reversal.REVERSIBLE,
             {**self._volume_arguments(), "histories": self._histories()},
@@ -268,7 +268,7 @@ class _PromotionPlanner(Checked):
 
     def _name_primary_step(self) -> Act:
         text = f"name {self._target.member} as the primary in the Cluster's status"
-        return self._act(Kind.NAME, text, Reversal.REVERSIBLE, {})
+        return self._act(StepKind.NAME, text, Reversal.REVERSIBLE, {})
 
     def _start_step(self) -> Act:
         """Return the step that starts the new primary, after which the promotion cannot be undone."""
@@ -277,7 +277,7 @@ class _PromotionPlanner(Checked):
             f"remove the fence of {promoted} and resume reconciliation until the operator has created"
             " its pod; wait until it accepts writes"
         )
-        return self._act(Kind.START, text, Reversal.FORWARD_ONLY, {})
+        return self._act(StepKind.START, text, Reversal.FORWARD_ONLY, {})
 
     def _follow_steps(self, name: str) -> list[Act]:
         """Return the steps that give a member the data of the new primary.
@@ -304,14 +304,14 @@ class _PromotionPlanner(Checked):
             _with_member_id(replace(adopt, text=f"rename the clone to the data directory of {name}")),
         ]
 
-    def _release_step(self, name: str, kind: Kind) -> Act:
+    def _release_step(self, name: str, kind: StepKind) -> Act:
         """Return the step that ends the member's helper pod, pause or fence, according to `kind`."""
         acts = {act.args["of"]: act for act in self._volume_planners[name].release()}
         return _with_member_id(acts[kind])
 
     def _rejoin_step(self, name: str) -> Act:
         """Return the step that waits until the member, or its replacement, streams from the new primary."""
-        renamed = lower_number(self._evidence, name) if name in self._facts.diverged else ""
+        renamed = describe_lower_number(self._evidence, name) if name in self._facts.diverged else ""
         return _with_member_id(rejoin(self._evidence, name, self._target.member, renamed=renamed))
 
 

@@ -27,18 +27,18 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
 from hasteward_cnpg.analyse.members import readable_when_stopped
-from hasteward_cnpg.analyse.operator import fences_in_the_way
-from hasteward_cnpg.analyse.remedy import is_lost, streams
+from hasteward_cnpg.analyse.operator import blocking_fences
+from hasteward_cnpg.analyse.remedy import is_lost, is_streaming
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.diagnose.space import more_space
+from hasteward_cnpg.diagnose.space import space_advice
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
-from hasteward_cnpg.facts.server import commits_need, streams_damaged
-from hasteward_cnpg.plan.acts import Kind, Place, lower_number, rejoin, unfence
-from hasteward_cnpg.plan.checks import Checked
+from hasteward_cnpg.facts.server import is_damaged_but_streaming, is_needed_for_commits
+from hasteward_cnpg.plan.acts import StepKind, VolumePlanner, describe_lower_number, rejoin, unfence
+from hasteward_cnpg.plan.checks import BasePlanner
 from hasteward_cnpg.plan.space import relief_plan, with_checkpoint
 from hasteward_cnpg.resources import UNRECOVERABLE
 
@@ -88,12 +88,12 @@ def _pause_notes(treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
     """Return a note that there is no failover, if any step pauses reconciliation."""
     note = "while reconciliation is paused there is no failover; it resumes before the member starts"
     for treatment in treatments:
-        if any(act.kind == Kind.PAUSE for act in treatment.acts):
+        if any(act.kind == StepKind.PAUSE for act in treatment.acts):
             return (note,)
     return ()
 
 
-class _RepairPlanner(Checked):
+class _RepairPlanner(BasePlanner):
     """Builds the steps that repair replicas from a running primary."""
 
     def __init__(
@@ -136,7 +136,7 @@ class _RepairPlanner(Checked):
 
     def _enlarge_commands(self, member: MemberEvidence) -> str:
         """Return a line for each full volume of the member that says how to get more space."""
-        return "\n".join(more_space(self._cluster, self._facts, member, volume) for volume in member.full)
+        return "\n".join(space_advice(self._cluster, self._facts, member, volume) for volume in member.full)
 
     def lost_quorum(self, names: list[str]) -> Iterator[str]:
         """Yield a loss to confirm for each of these members that commits need as a synchronous standby.
@@ -146,8 +146,8 @@ class _RepairPlanner(Checked):
         for member in self._evidence.members:
             if (
                 member.name in names
-                and streams_damaged(member, self._primary)
-                and commits_need(self._primary, member.name)
+                and is_damaged_but_streaming(member, self._primary)
+                and is_needed_for_commits(self._primary, member.name)
             ):
                 yield f"the synchronous standby {member.name} (commits wait until it streams again)"
 
@@ -156,7 +156,7 @@ class _RepairPlanner(Checked):
         if self._inputs.version is not None and self._inputs.version >= _PASSES_FENCES_SINCE:
             return
         for name in names:
-            for other in fences_in_the_way(self._evidence, name):
+            for other in blocking_fences(self._evidence, name):
                 yield f"the operator creates no pod for {name} while {other} is fenced; that fence stays"
 
     # -- one member --------------------------------------------------------------------------------------
@@ -212,7 +212,7 @@ class _RepairPlanner(Checked):
             "system": self._primary.system_id,
             "timeline": str(self._primary.timeline),
             "position": "" if position is None else str(position),
-            "follows": "yes" if streams(member, self._primary) else "no",
+            "follows": "yes" if is_streaming(member, self._primary) else "no",
             "diverged": "yes" if self._analysis.standing.get(member.name) is Standing.DIVERGED else "no",
         }
 
@@ -232,7 +232,7 @@ class _RepairPlanner(Checked):
                 commands.events(self._cluster, name),
             )
         text = f"delete pod {name}; the operator recreates it on the same volumes"
-        return (Act("restart", Kind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin_step(name))
+        return (Act("restart", StepKind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin_step(name))
 
     def _rejoin_step(self, name: str, *, renamed: str = "") -> Act:
         return rejoin(self._evidence, name, self._analysis.primary, renamed=renamed)
@@ -272,7 +272,7 @@ class _RepairPlanner(Checked):
             f"annotate pod {name} with {UNRECOVERABLE}: {why}, so the operator deletes its volumes and clones"
             " it again (method operator)"
         )
-        act = Act("give-up", Kind.MARK_UNRECOVERABLE, name, text, Reversal.FORWARD_ONLY)
+        act = Act("give-up", StepKind.MARK_UNRECOVERABLE, name, text, Reversal.FORWARD_ONLY)
         lifted = (unfence(name),) if self._facts.is_fenced(name) else ()
         return (act, *lifted, self._rejoin_step(name, renamed=self._why_renamed(name)))
 
@@ -281,7 +281,7 @@ class _RepairPlanner(Checked):
         version = self._inputs.version
         if version is None or version < _LOWEST_SINCE:
             return "this operator version uses the next number"
-        return lower_number(self._evidence, name)
+        return describe_lower_number(self._evidence, name)
 
     # -- in place ----------------------------------------------------------------------------------------
 
@@ -295,11 +295,11 @@ class _RepairPlanner(Checked):
             )
         return inputs.helper
 
-    def _volume_planner(self, member: MemberEvidence, inputs: MemberInputs) -> Place:
+    def _volume_planner(self, member: MemberEvidence, inputs: MemberInputs) -> VolumePlanner:
         """Return the planner of the steps on the member's volumes, with the current primary as their
         source.
         """
-        return Place(
+        return VolumePlanner(
             self._cluster,
             self._inputs,
             member=member.name,
@@ -323,7 +323,9 @@ class _RepairPlanner(Checked):
         if target.capture:
             acts.append(place.capture())
         if target.member in self._facts.diverged:
-            rejoined = self._rejoin_step(target.member, renamed=lower_number(self._evidence, target.member))
+            rejoined = self._rejoin_step(
+                target.member, renamed=describe_lower_number(self._evidence, target.member)
+            )
             return (*acts, place.replace_volumes(), *place.release(), rejoined)
         why_kept = ""
         if target.remediation is Remediation.REWIND:

@@ -28,14 +28,14 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.authority import cluster_of
-from hasteward_cnpg.analyse.space import Relief, blocking_replicas, relief
+from hasteward_cnpg.analyse.space import Relief, blocking_replicas, find_relief
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.capacity import MIB, human
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
-from hasteward_cnpg.plan.acts import Kind, Place
-from hasteward_cnpg.plan.checks import Checked
+from hasteward_cnpg.plan.acts import StepKind, VolumePlanner
+from hasteward_cnpg.plan.checks import BasePlanner
 from hasteward_cnpg.resources import (
     DATA_DIRECTORY,
     FENCED_INSTANCES,
@@ -48,7 +48,7 @@ from hasteward_cnpg.resources import (
 _SPARE_BYTES: Final = 256 * MIB
 
 
-class SpaceKind(StrEnum):
+class SpaceStepKind(StrEnum):
     """The kinds of steps that only occur when space is freed on a full primary."""
 
     CLAIM = "claim"
@@ -78,7 +78,7 @@ def with_checkpoint(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tu
 def _recycle_step(name: str) -> Act:
     """Return the step that makes a checkpoint on the running primary, so that it removes old WAL."""
     text = f"checkpoint on {name}, whose volume is full: PostgreSQL removes WAL that is no longer retained"
-    return Act(SpaceKind.RECYCLE.value, SpaceKind.RECYCLE.value, name, text, Reversal.READ_ONLY)
+    return Act(SpaceStepKind.RECYCLE.value, SpaceStepKind.RECYCLE.value, name, text, Reversal.READ_ONLY)
 
 
 def _running_primary_steps(name: str, remedy: Relief) -> tuple[Act, ...]:
@@ -90,8 +90,8 @@ def _running_primary_steps(name: str, remedy: Relief) -> tuple[Act, ...]:
         return (_recycle_step(name),)
     args = {"last": remedy.saved[-1]}
     size = f"{len(remedy.saved)} WAL segments"
-    save = SpaceKind.SAVE_READY.value
-    mark = SpaceKind.MARK_SAVED.value
+    save = SpaceStepKind.SAVE_READY.value
+    mark = SpaceStepKind.MARK_SAVED.value
     return (
         Act(save, save, name, f"save {size} that the archive does not have", Reversal.READ_ONLY, args),
         Act(mark, mark, name, "mark them as archived, because they are saved", Reversal.FORWARD_ONLY, args),
@@ -125,7 +125,7 @@ def _describe_archive_gap(cluster: ClusterRef, remedy: Relief) -> str:
     )
 
 
-class _ReliefPlanner(Checked):
+class _ReliefPlanner(BasePlanner):
     """Builds the steps for a full primary. The operator may be down, because no pod is deleted."""
 
     recreates = False
@@ -141,7 +141,7 @@ class _ReliefPlanner(Checked):
         if member is not None:
             standing = analyse(self._evidence).standing
             without = blocking_replicas(self._evidence, standing, member) if target.gives_up else ()
-            outcome = relief(self._evidence, standing, member, without)
+            outcome = find_relief(self._evidence, standing, member, without)
             if isinstance(outcome, Relief):
                 return member, outcome
             why_not = outcome
@@ -189,7 +189,7 @@ def _stopped_primary_steps(
     rest is moved back, and the server starts.
     """
     name = member.name
-    place = Place(cluster, inputs, member=name, primary=name, facts=facts)
+    place = VolumePlanner(cluster, inputs, member=name, primary=name, facts=facts)
     args = {
         "data": DATA_DIRECTORY,
         "wal": WAL_DIRECTORY if facts.wal_volume else f"{DATA_DIRECTORY}/pg_wal",
@@ -211,37 +211,37 @@ def _stopped_primary_steps(
     reversible = Reversal.REVERSIBLE
     acts = [
         act(
-            Kind.PAUSE,
+            StepKind.PAUSE,
             f"pause reconciliation ({RECONCILIATION}: disabled), so no failover starts",
             reversible,
         ),
-        act(Kind.FENCE, f"fence {name} (its own entry in {FENCED_INSTANCES}); its pod stays", reversible),
+        act(StepKind.FENCE, f"fence {name} (its own entry in {FENCED_INSTANCES}); its pod stays", reversible),
         act(
-            SpaceKind.CLAIM,
+            SpaceStepKind.CLAIM,
             f"create a temporary volume of {size} for the WAL of {name}",
             reversible,
             manifest=json.dumps(claim),
         ),
         act(
-            Kind.HELPER,
+            StepKind.HELPER,
             f"start a helper pod on both volumes, beside pod {name}",
             reversible,
             manifest=json.dumps(pod),
         ),
-        act(SpaceKind.MOVE_WAL, f"move the WAL of {name} to the temporary volume", reversible, **args),
+        act(SpaceStepKind.MOVE_WAL, f"move the WAL of {name} to the temporary volume", reversible, **args),
     ]
     if remedy.saved:
         text = "save the WAL that the archive does not have"
-        acts.append(act(SpaceKind.SAVE_WAL, text, Reversal.READ_ONLY, **args))
+        acts.append(act(SpaceStepKind.SAVE_WAL, text, Reversal.READ_ONLY, **args))
     acts += _checkpoint_steps(member, remedy, args)
     return (
         *acts,
-        release(SpaceKind.MOVE_WAL, f"move the rest of the WAL of {name} back"),
-        release(Kind.HELPER, "delete the helper pod"),
-        release(Kind.FENCE, f"remove our fence of {name}: its server starts"),
-        act(SpaceKind.SERVE, f"wait until {name} accepts writes", Reversal.READ_ONLY),
-        release(Kind.PAUSE, "resume reconciliation"),
-        release(SpaceKind.CLAIM, "delete the temporary volume"),
+        release(SpaceStepKind.MOVE_WAL, f"move the rest of the WAL of {name} back"),
+        release(StepKind.HELPER, "delete the helper pod"),
+        release(StepKind.FENCE, f"remove our fence of {name}: its server starts"),
+        act(SpaceStepKind.SERVE, f"wait until {name} accepts writes", Reversal.READ_ONLY),
+        release(StepKind.PAUSE, "resume reconciliation"),
+        release(SpaceStepKind.CLAIM, "delete the temporary volume"),
     )
 
 
@@ -252,8 +252,8 @@ def _checkpoint_steps(member: MemberEvidence, remedy: Relief, args: dict[str, st
     their copies are dropped too, before the primary sends them more WAL.
     """
     name = member.name
-    checkpoint = SpaceKind.CHECKPOINT.value
-    copies = SpaceKind.DROP_COPIES.value
+    checkpoint = SpaceStepKind.CHECKPOINT.value
+    copies = SpaceStepKind.DROP_COPIES.value
     args = args | _retention_arguments(member, remedy)
     text = (
         f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"

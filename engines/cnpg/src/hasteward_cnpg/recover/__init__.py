@@ -33,7 +33,7 @@ from hasteward_cnpg.facts.objects import mapping, parse_cluster
 from hasteward_cnpg.facts.recovery_job import UPGRADE_PLUGIN
 from hasteward_cnpg.facts.scratch_cluster import (
     PRELOAD,
-    operator_version,
+    newest_operator_version,
     parse_version,
     scratch_body,
     scratch_name,
@@ -41,7 +41,7 @@ from hasteward_cnpg.facts.scratch_cluster import (
 )
 from hasteward_cnpg.recover.proof import archived_history, last_commit, require_isolation
 from hasteward_cnpg.recover.quota import check_quotas
-from hasteward_cnpg.recover.servers import await_recovery, keep, require_role, scratch_cluster
+from hasteward_cnpg.recover.servers import await_recovery, keep_scratch_cluster, require_role, scratch_cluster
 from hasteward_cnpg.recover.window import require_archive, usable_backups, with_store
 from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS, DATA_DIRECTORY, pod_of
 from hasteward_cnpg.restore import verified_primary
@@ -50,14 +50,14 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.server import connect
 from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
 from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, in_utc, parse_lsn
-from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
+from hasteward_sql.postgresql.recovery.live_server import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
-from hasteward_sql.postgresql.recovery.recovered import (
+from hasteward_sql.postgresql.recovery.recovered_server import (
     RecoveredPostgres,
     require_on_history,
     roll_back_prepared,
 )
-from hasteward_sql.postgresql.restore.target import Destination
+from hasteward_sql.postgresql.restore.model import Destination
 
 _SYSTEM_ID_SQL = "SELECT to_json(system_identifier::text) FROM pg_control_system()"
 _INVALID_DATABASES_SQL = "SELECT to_json(array(SELECT datname FROM pg_database WHERE datconnlimit = -2))"
@@ -155,7 +155,7 @@ def plugin_notes(source: Json, members: Sequence[Json], archive: Archive) -> lis
     plugins = mapping(source.get("status")).get("pluginStatus") or ()
     versions = {plugin["name"]: plugin.get("version", "") for plugin in plugins}
     version = parse_version(versions.get(BARMAN_PLUGIN, ""))
-    if version and version < (0, 15) and operator_version(members) >= (1, 31):
+    if version and version < (0, 15) and newest_operator_version(members) >= (1, 31):
         notes.append(f"the plugin reports version {versions[BARMAN_PLUGIN]}: {UPGRADE_PLUGIN}")
     return notes
 
@@ -373,7 +373,7 @@ class _Recovery:
                     code="recovery.not_reached",
                 )
             roll_back_prepared(context, login)
-            keep_server = partial(keep, context, scratch, member)
+            keep_server = partial(keep_scratch_cluster, context, scratch, member)
             server = connect(context, login)
             yield RecoveredPostgres(context, server, commit, keep_server, for_restore=self.options.saves)
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from hasteward import ClusterRef, EngineContext, HastewardError, Json, KeptKind, Untried, small_quotas
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.facts.recovery_job import SIDECAR
-from hasteward_cnpg.facts.scratch_cluster import operator_version
+from hasteward_cnpg.facts.scratch_cluster import newest_operator_version
 from hasteward_cnpg.recover.servers import scratch_clusters
 from hasteward_cnpg.resources import CONTAINER
 
@@ -81,7 +81,7 @@ def _expected_object_counts(members: Sequence[Json]) -> dict[str, int]:
     recovery runs in a Job.
     """
     counts = {"services": 3, "secrets": 3}
-    version = operator_version(members)
+    version = newest_operator_version(members)
     if version and version < (1, 31):
         counts["jobs.batch"] = 1
     return counts

@@ -36,10 +36,10 @@ from hasteward_cnpg.facts.objects import name_of, parse_cluster, parse_pod
 from hasteward_cnpg.facts.recovery_job import (
     SIDECAR,
     RecoveryContainer,
+    describe_recovery_pod,
     failure_of,
     logged_commit,
     recovery_container,
-    state_of,
 )
 from hasteward_cnpg.facts.scratch_cluster import as_kept
 from hasteward_cnpg.resources import (
@@ -170,7 +170,7 @@ def _read_progress(context: EngineContext, scratch: ClusterRef) -> tuple[Sequenc
         if not error.retryable:
             raise
         return [], error.message
-    state = ", ".join(state_of(pod) for pod in pods)
+    state = ", ".join(describe_recovery_pod(pod) for pod in pods)
     if not state:
         state = f"it has no pod ({phase or 'the operator has not begun, or a quota is used up'})"
     return pods, state
@@ -197,7 +197,7 @@ def _read_log(context: EngineContext, pod: Json, name: str, *, previous: bool = 
     return log.value if isinstance(log, Known) else ""
 
 
-def keep(context: EngineContext, scratch: ClusterRef, member: str) -> KeptServer:
+def keep_scratch_cluster(context: EngineContext, scratch: ClusterRef, member: str) -> KeptServer:
     """Label the scratch Cluster as kept, so that only `discard` removes it, and return how to connect to
     it.
     """

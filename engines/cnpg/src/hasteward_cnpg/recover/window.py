@@ -24,14 +24,14 @@ from hasteward_cnpg.facts.archive import (
     Archive,
     archive_of,
     base_backups,
-    first_point,
-    since_first,
+    first_recoverability_point,
+    retained_backups,
     without_other_servers,
 )
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
 from hasteward_cnpg.resources import BACKUPS, OBJECT_STORES, pod_of
 from hasteward_sql.postgresql.recovery.history import BaseBackup, in_utc
-from hasteward_sql.postgresql.recovery.live import WalState, read_wal_state
+from hasteward_sql.postgresql.recovery.live_server import WalState, read_wal_state
 
 
 def require_archive(cluster: ClusterRef, body: Json) -> Archive:
@@ -83,14 +83,14 @@ def usable_backups(
     except ApiForbidden as error:
         backup_objects = []
         forbidden = error
-    first_recoverable = first_point(body, archive, backup_objects)
+    first_recoverable = first_recoverability_point(body, archive, backup_objects)
     if archive.store_body:
         first_recoverable = mapping(archive.windows.get(archive.server)).get("firstRecoverabilityPoint")
     if forbidden and not first_recoverable:
         raise forbidden
     backups = without_other_servers(base_backups(body, archive, backup_objects), archive)
     on_history = live.history.usable(backups) if live else backups
-    if usable := since_first(on_history, first_recoverable):
+    if usable := retained_backups(on_history, first_recoverable):
         return usable
     raise Refused(
         f"{archive} has no completed base backup that leads to the present data",

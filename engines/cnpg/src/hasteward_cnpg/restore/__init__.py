@@ -26,9 +26,9 @@ from hasteward_cnpg.resources import SUPERUSER, pod_of
 from hasteward_cnpg.restore.gates import check_cluster, check_space
 from hasteward_cnpg.restore.related_objects import check_related_objects
 from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.restore import kept, undo
+from hasteward_sql.postgresql.restore import kept_data, undo
 from hasteward_sql.postgresql.restore import restore as restore_into
-from hasteward_sql.postgresql.restore.target import Destination, Texts, UnchangedCheck
+from hasteward_sql.postgresql.restore.model import Destination, Texts, UnchangedCheck
 
 
 class VerifiedPrimary(NamedTuple):
@@ -71,12 +71,12 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
     """List the databases and tables that restores have left on the primary."""
-    return kept.list_kept(context, verified_primary(context, cluster, force=True).destination)
+    return kept_data.list_kept(context, verified_primary(context, cluster, force=True).destination)
 
 
 def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
     """Ask the primary which kept data was written to."""
-    return kept.in_use(context, verified_primary(context, cluster, force=True).destination, chosen)
+    return kept_data.in_use(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
@@ -84,7 +84,7 @@ def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptDa
 
     This also works while a replica is down, because kept data may be what has filled the replica's volume.
     """
-    kept.discard(context, verified_primary(context, cluster, force=True).destination, chosen)
+    kept_data.discard(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 
 def verified_primary(context: EngineContext, cluster: ClusterRef, *, force: bool) -> VerifiedPrimary:

@@ -11,7 +11,7 @@ from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import DATA_DIRECTORY, pod_of
 from hasteward_sql.postgresql.collect.capacity import volumes_each
 from hasteward_sql.postgresql.restore.gates import space_needed
-from hasteward_sql.postgresql.restore.target import Item
+from hasteward_sql.postgresql.restore.model import DatabaseRestore
 
 
 def check_cluster(
@@ -82,7 +82,7 @@ def check_space(
     context: EngineContext,
     cluster: ClusterRef,
     evidence: Evidence,
-    items: Sequence[Item],
+    items: Sequence[DatabaseRestore],
     wal_growth: int,
 ) -> list[str]:
     """Raise Refused unless the restored data and its WAL fit beside the live data on every running member.

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from hasteward import ClusterRef, EngineContext, Forbidden, Known, Refused, Unread
 from hasteward_cnpg.collect.related_objects import read_related_objects
-from hasteward_cnpg.facts.related_objects import Declared, RelatedObjects
+from hasteward_cnpg.facts.related_objects import RelatedObject, RelatedObjects
 
 
 def check_related_objects(context: EngineContext, cluster: ClusterRef, names: Sequence[str]) -> list[str]:
@@ -66,11 +66,11 @@ def _check_declared(cluster: ClusterRef, related: RelatedObjects, names: Sequenc
             )
 
 
-def _delete_command(plural: str, item: Declared, cluster: ClusterRef) -> str:
+def _delete_command(plural: str, item: RelatedObject, cluster: ClusterRef) -> str:
     return f"kubectl delete {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace}"
 
 
-def _reapply_command(plural: str, item: Declared, cluster: ClusterRef) -> str:
+def _reapply_command(plural: str, item: RelatedObject, cluster: ClusterRef) -> str:
     """Return the command that makes the operator apply a declarative object again.
 
     The operator skips an object whose generation it has observed, so the command resets that. Deleting and

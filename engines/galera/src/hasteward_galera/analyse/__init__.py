@@ -5,73 +5,73 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hasteward import Assessment, Authority, Health, Remediation
+from hasteward_galera.analyse.authority import AuthorityDecision, decide_authority
 from hasteward_galera.analyse.bootstrap import (
-    Choice,
+    BootstrapChoice,
     NoChoice,
-    choose,
-    confirm,
+    choose_bootstrap_member,
+    confirm_bootstrap,
     confirm_chosen,
+    joining_positions,
     objection,
-    positions,
 )
 from hasteward_galera.analyse.components import (
     Component,
     cannot_accept_writes,
     components,
     has_no_socket,
+    possible_writers,
     server_of,
     serves_by_probe,
     serves_without_history,
-    unasked,
 )
-from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
 from hasteward_galera.analyse.hazard import can_halt, hazard_of, unread_flags
 from hasteward_galera.analyse.last_stop import flagged_member
 from hasteward_galera.analyse.members import LAG_SETS, assess, cause_of, find_conflict
-from hasteward_galera.analyse.outage import Course, Outage, Recovery, outage_of, threat
+from hasteward_galera.analyse.operator_activity import OperatorWork, failed_recovery, work_of
+from hasteward_galera.analyse.outage import Outage, Recovery, RecoveryStatus, outage_of, threat
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty
 from hasteward_galera.analyse.remedy import loops_in_transfer
-from hasteward_galera.analyse.space import fits, hangs, is_almost_full, is_full, would_fit
+from hasteward_galera.analyse.space import fits, is_almost_full, is_full, waits_for_space, would_fit
 from hasteward_galera.analyse.standing import Standing
-from hasteward_galera.analyse.verdict import Verdict, judge
 from hasteward_galera.evidence import Evidence
 
 __all__ = [
     "LAG_SETS",
     "Analysis",
-    "Choice",
+    "AuthorityDecision",
+    "BootstrapChoice",
     "Component",
-    "Course",
     "NoChoice",
     "OpenQuestion",
+    "OperatorWork",
     "Outage",
     "Recovery",
+    "RecoveryStatus",
     "Standing",
     "Uncertainty",
-    "Verdict",
-    "Work",
     "analyse",
     "can_halt",
     "cannot_accept_writes",
     "cause_of",
-    "choose",
+    "choose_bootstrap_member",
     "components",
-    "confirm",
+    "confirm_bootstrap",
     "confirm_chosen",
     "failed_recovery",
     "fits",
-    "hangs",
     "has_no_socket",
     "is_almost_full",
     "is_full",
+    "joining_positions",
     "loops_in_transfer",
     "objection",
-    "positions",
+    "possible_writers",
     "server_of",
     "serves_by_probe",
     "serves_without_history",
-    "unasked",
     "unread_flags",
+    "waits_for_space",
     "work_of",
     "would_fit",
 ]
@@ -84,7 +84,7 @@ class Analysis:
     `hazard` says why the operator's recovery, which has begun or is about to, may lose data.
     """
 
-    verdict: Verdict
+    verdict: AuthorityDecision
     assessments: tuple[Assessment, ...]
     outage: Outage | None = None
     hazard: str = ""
@@ -113,7 +113,7 @@ def analyse(evidence: Evidence) -> Analysis:
     A healthy cluster may still be threatened by its operator or by its next restart. Repairs are planned
     per member, so the primary (or else the first member) then gets the remediation RELIEF.
     """
-    decision = judge(evidence)
+    decision = decide_authority(evidence)
     conflict = find_conflict(evidence, decision)
     outage = outage_of(evidence, decision)
     assessments = tuple(assess(member, evidence, decision, conflict, outage) for member in evidence.members)
@@ -137,9 +137,13 @@ def analyse(evidence: Evidence) -> Analysis:
 def _describe_recovery(evidence: Evidence, outage: Outage | None) -> str:
     """Describe the operator's recovery if one is under way and needs no help; otherwise return ""."""
     work = work_of(evidence)
-    if work is Work.RECOVERING:
+    if work is OperatorWork.RECOVERING:
         return work.value
-    if work is Work.CREATING or outage is None or outage.recovery.course is not Course.UNDER_WAY:
+    if (
+        work is OperatorWork.CREATING
+        or outage is None
+        or outage.recovery.course is not RecoveryStatus.UNDER_WAY
+    ):
         return ""
     if flagged := flagged_member(evidence):
         return f"mariadb-operator is starting the cluster from {flagged.name}, which stopped last"

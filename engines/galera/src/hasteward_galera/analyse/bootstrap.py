@@ -9,10 +9,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Absent, Authority, Known, Reading, Remediation, Target, Unread
+from hasteward_galera.analyse.authority import AuthorityDecision
 from hasteward_galera.analyse.questions import Uncertainty
 from hasteward_galera.analyse.space import is_full
-from hasteward_galera.analyse.standing import Holding, Kind, Reference, Standing, compare_all
-from hasteward_galera.analyse.verdict import Verdict
+from hasteward_galera.analyse.standing import DataKind, MemberContents, Reference, Standing, compare_all
 from hasteward_galera.evidence import ClusterFacts, Evidence, Position
 from hasteward_galera.facts.formatting import listed
 
@@ -22,7 +22,7 @@ _NO_DATA = Reference("", -1, None, running=False, replicas=0)
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class BootstrapChoice:
     """The decision to bootstrap from `member`. Its `position` is None if its data never had one.
 
     Joining would overwrite the data of the members in `captures`, so they are captured first. `contested` are
@@ -50,9 +50,9 @@ class NoChoice:
     reason: str
 
 
-def choose(
-    evidence: Evidence, verdict: Verdict, *, force: bool = False, wanted: str = ""
-) -> Choice | NoChoice:
+def choose_bootstrap_member(
+    evidence: Evidence, verdict: AuthorityDecision, *, force: bool = False, wanted: str = ""
+) -> BootstrapChoice | NoChoice:
     """Choose the member to bootstrap from: the `wanted` member, or by default the most advanced.
 
     Return NoChoice if a Primary component runs or if the bootstrap could lose data. With `force`, other
@@ -77,10 +77,12 @@ def choose(
     reason = f"{name} was requested ({where})" if wanted else f"{name} is the most advanced ({where})"
     if contested and not force:
         return NoChoice(f"{reason}, but {listed(contested)} may have data that it lacks")
-    return Choice(member=name, position=data.position, captures=captures, reason=reason, contested=contested)
+    return BootstrapChoice(
+        member=name, position=data.position, captures=captures, reason=reason, contested=contested
+    )
 
 
-def _usable_data(evidence: Evidence, decision: Verdict, name: str) -> Holding | NoChoice:
+def _usable_data(evidence: Evidence, decision: AuthorityDecision, name: str) -> MemberContents | NoChoice:
     """Return the named member's data if a server can be started on it, otherwise NoChoice.
 
     Files that failed to open rule the member out only if another member has usable data. If no member's files
@@ -97,23 +99,23 @@ def _usable_data(evidence: Evidence, decision: Verdict, name: str) -> Holding | 
     if isinstance(data, Known) and _has_data(data):
         return data.value
     if name in decision.illegible:
-        return Holding(Kind.UNJOINED)
+        return MemberContents(DataKind.UNJOINED)
     return NoChoice(f"{name} has no usable data of a Galera cluster")
 
 
-def _has_data(data: Reading[Holding]) -> bool:
+def _has_data(data: Reading[MemberContents]) -> bool:
     """Tell whether a member is known to have complete data, with or without a Galera history."""
-    return isinstance(data, Known) and data.value.kind in {Kind.DATA, Kind.UNJOINED}
+    return isinstance(data, Known) and data.value.kind in {DataKind.DATA, DataKind.UNJOINED}
 
 
-def _best_candidate(evidence: Evidence, decision: Verdict) -> str:
+def _best_candidate(evidence: Evidence, decision: AuthorityDecision) -> str:
     """Return the most advanced member. Among members with equal data, prefer one with free space."""
     leader = next(member for member, standing in decision.standings.items() if standing is Standing.IN)
     candidates = [*_operator_favourites(evidence, decision), leader, *decision.newest]
     return next((name for name in candidates if not is_full(evidence.member(name))), leader)
 
 
-def _operator_favourites(evidence: Evidence, decision: Verdict) -> list[str]:
+def _operator_favourites(evidence: Evidence, decision: AuthorityDecision) -> list[str]:
     """Return the newest members in the order in which a running recovery of the operator prefers them.
 
     If we start the member that it has chosen, we need not wait until it gives up.
@@ -136,7 +138,9 @@ def operator_agrees(facts: ClusterFacts, member: str, position: Position | None)
     return bool(noted) and all(row.seqno < 0 or Position(row.uuid, row.seqno) == position for row in noted)
 
 
-def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
+def confirm_bootstrap(
+    evidence: Evidence, verdict: AuthorityDecision, target: Target
+) -> BootstrapChoice | NoChoice:
     """Check that the cluster may be bootstrapped from the target, and return NoChoice if not.
 
     The target must have the data of all other members. If the user has chosen it (PROMOTE), any data that it
@@ -144,7 +148,7 @@ def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | No
     capture of its own if the most advanced member is captured.
     """
     chosen_by_user = target.remediation is Remediation.PROMOTE
-    start = choose(evidence, verdict, force=chosen_by_user, wanted=target.member)
+    start = choose_bootstrap_member(evidence, verdict, force=chosen_by_user, wanted=target.member)
     if isinstance(start, NoChoice):
         return start
     if not chosen_by_user and target.member not in verdict.newest:
@@ -162,13 +166,15 @@ def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | No
     return start
 
 
-def objection(evidence: Evidence, verdict: Verdict, target: Target) -> str:
+def objection(evidence: Evidence, verdict: AuthorityDecision, target: Target) -> str:
     """Return why the cluster must not be bootstrapped from the target, or "" if it may be."""
-    start = confirm(evidence, verdict, target)
+    start = confirm_bootstrap(evidence, verdict, target)
     return start.reason if isinstance(start, NoChoice) else ""
 
 
-def confirm_chosen(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
+def confirm_chosen(
+    evidence: Evidence, verdict: AuthorityDecision, target: Target
+) -> BootstrapChoice | NoChoice:
     """Confirm, now that all servers are stopped, a member that the user chose while they accepted writes.
 
     Every member that served is captured, and all other members receive the target's data. So only the
@@ -180,10 +186,10 @@ def confirm_chosen(evidence: Evidence, verdict: Verdict, target: Target) -> Choi
         return NoChoice(f"its files could not be read: {verdict.reason}")
     others = tuple(other.name for other in evidence.members if other is not member)
     position = data.value.position if isinstance(data, Known) else None
-    return Choice(member=member.name, position=position, captures=others, reason=target.reason)
+    return BootstrapChoice(member=member.name, position=position, captures=others, reason=target.reason)
 
 
-def positions(verdict: Verdict, start: Choice) -> dict[str, Position]:
+def joining_positions(verdict: AuthorityDecision, start: BootstrapChoice) -> dict[str, Position]:
     """Return the positions of the bootstrap member and of the members that can join with their own data.
 
     Captured members are left out, so that they receive a full transfer even if Galera would accept their

@@ -113,7 +113,7 @@ def serves_without_history(member: MemberEvidence) -> bool:
     return server is not None and server.primary and server.ready and server.uuid == ZERO
 
 
-def unasked(evidence: Evidence) -> tuple[str, ...]:
+def possible_writers(evidence: Evidence) -> tuple[str, ...]:
     """Return the members that did not answer although their servers may be running and accepting writes."""
     return tuple(
         member.name

@@ -13,7 +13,7 @@ from hasteward_galera.evidence import BinlogStart, Gtid, ReplicationFacts
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class GtidComparison:
     """The last transactions of a server that the primary lacks (`errant`), or has no record of any more."""
 
     errant: tuple[Gtid, ...] = ()
@@ -22,7 +22,7 @@ class Comparison:
 
 def compare(
     server: ReplicationFacts, primary: ReplicationFacts, *, older: bool, start: BinlogStart | None = None
-) -> Comparison:
+) -> GtidComparison:
     """Find the server's GTIDs that the primary lacks (errant), or can no longer vouch for (unknown).
 
     The primary must have been read last. `older` is set if the server's GTIDs may date from before the
@@ -44,7 +44,7 @@ def compare(
             unknown.append(gtid)
         else:
             errant.append(gtid)
-    return Comparison(tuple(errant), tuple(unknown))
+    return GtidComparison(tuple(errant), tuple(unknown))
 
 
 def _predates_promotion(gtid: Gtid, primary: ReplicationFacts, start: BinlogStart, *, default: bool) -> bool:

@@ -7,10 +7,10 @@ never compares histories. It chooses within seconds, and a suspension does not e
 from __future__ import annotations
 
 from hasteward import Absent, Authority, Known, Unread
-from hasteward_galera.analyse.components import server_of, unasked
-from hasteward_galera.analyse.grace import stranded_member
-from hasteward_galera.analyse.last_stop import Proof, flagged_member, may_lack_data, stopped_last
-from hasteward_galera.analyse.verdict import Verdict
+from hasteward_galera.analyse.authority import AuthorityDecision
+from hasteward_galera.analyse.components import possible_writers, server_of
+from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, may_lack_data, stopped_last
+from hasteward_galera.analyse.operator_activity import stranded_member
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, OperatorState
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import ZERO
@@ -18,13 +18,13 @@ from hasteward_galera.resources import ZERO
 _DIFFERENT_HISTORIES = "it would compare the seqnos of different histories"
 
 
-def hazard_of(evidence: Evidence, decision: Verdict, *, down: bool) -> str:
+def hazard_of(evidence: Evidence, decision: AuthorityDecision, *, down: bool) -> str:
     """Return why the operator's running or imminent recovery may lose data, or "" if it may go on.
 
     `down` is set if no server is Primary.
     """
     facts = evidence.cluster
-    if facts.creating or not facts.replicas or is_shut(evidence):
+    if facts.creating or not facts.replicas or is_stopped_behind_gate(evidence):
         return ""
     if facts.suspended and not _recovery_continues(evidence):
         return ""
@@ -34,10 +34,10 @@ def hazard_of(evidence: Evidence, decision: Verdict, *, down: bool) -> str:
         at_stake = facts.bootstrap_pod and not all(
             standing.holds_nothing_else for name, standing in decision.standings.items() if name != stranded
         )
-        return wrong_start(evidence, decision) if down or at_stake else ""
-    if not down or not facts.recovery_enabled or unasked(evidence):
+        return why_bootstrap_is_unsafe(evidence, decision) if down or at_stake else ""
+    if not down or not facts.recovery_enabled or possible_writers(evidence):
         return ""
-    return wrong_start(evidence, decision) or _unread_flag_hazard(evidence)
+    return why_bootstrap_is_unsafe(evidence, decision) or _unread_flag_hazard(evidence)
 
 
 def _unread_flag_hazard(evidence: Evidence) -> str:
@@ -48,7 +48,7 @@ def _unread_flag_hazard(evidence: Evidence) -> str:
     return f"it follows safe_to_bootstrap without a check, and that of {listed(unread)} was not read"
 
 
-def wrong_start(evidence: Evidence, decision: Verdict) -> str:
+def why_bootstrap_is_unsafe(evidence: Evidence, decision: AuthorityDecision) -> str:
     """Return why the member that the operator would bootstrap may lack data; "" if no reason is known."""
     facts = evidence.cluster
     newest = () if decision.components else decision.newest
@@ -65,7 +65,7 @@ def wrong_start(evidence: Evidence, decision: Verdict) -> str:
     return _seqno_choice_hazard(evidence, decision, newest)
 
 
-def _seqno_choice_hazard(evidence: Evidence, decision: Verdict, newest: tuple[str, ...]) -> str:
+def _seqno_choice_hazard(evidence: Evidence, decision: AuthorityDecision, newest: tuple[str, ...]) -> str:
     """Return why the member that the operator chose by seqno may lack data; "" if no reason is known.
 
     `newest` are the members that are proven to have the latest data, if any.
@@ -87,7 +87,7 @@ def _flag_choice_hazard(evidence: Evidence, flagged: MemberEvidence, newest: tup
     choice = f"it would start from {flagged.name}, which has safe_to_bootstrap"
     if newest:
         return "" if flagged.name in newest else f"{choice} but lacks data"
-    return "" if stopped_last(evidence, flagged) is Proof.PROVEN else f"{choice} but may lack data"
+    return "" if stopped_last(evidence, flagged) is LastStopProof.PROVEN else f"{choice} but may lack data"
 
 
 def unread_flags(evidence: Evidence) -> list[str]:
@@ -117,7 +117,7 @@ def reads_states(evidence: Evidence) -> bool:
     return begins and _is_scaled_up(evidence)
 
 
-def is_shut(evidence: Evidence) -> bool:
+def is_stopped_behind_gate(evidence: Evidence) -> bool:
     """Tell whether all members are stopped, and our scheduling gate keeps them from starting."""
     return evidence.gated and all(isinstance(member.pod, Absent) for member in evidence.members)
 

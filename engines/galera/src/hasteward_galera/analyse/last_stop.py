@@ -13,13 +13,13 @@ from dataclasses import replace
 from enum import StrEnum
 
 from hasteward import Known
-from hasteward_galera.analyse.components import components, server_of, unasked
-from hasteward_galera.analyse.standing import holding
+from hasteward_galera.analyse.components import components, possible_writers, server_of
+from hasteward_galera.analyse.standing import contents_of
 from hasteward_galera.evidence import ClusterFacts, Evidence, LastStop, MemberEvidence, Position
 from hasteward_galera.resources import ZERO
 
 
-class Proof(StrEnum):
+class LastStopProof(StrEnum):
     """What the evidence says of the claim that a member stopped last."""
 
     PROVEN = "proven"
@@ -38,15 +38,15 @@ def flagged_member(evidence: Evidence) -> MemberEvidence | None:
     return None
 
 
-def stopped_last(evidence: Evidence, candidate: MemberEvidence) -> Proof:
+def stopped_last(evidence: Evidence, candidate: MemberEvidence) -> LastStopProof:
     """Try to prove that the candidate stopped after every member that would lose its data by joining it."""
     proofs = {outlived(evidence, candidate, member) for member in members_at_stake(evidence, candidate)}
-    if Proof.REFUTED in proofs:
-        return Proof.REFUTED
+    if LastStopProof.REFUTED in proofs:
+        return LastStopProof.REFUTED
     # The operator replaces pods during its recovery, and their logs go with them.
-    if Proof.MISSING in proofs and candidate.name != evidence.proven_last:
-        return Proof.MISSING
-    return Proof.PROVEN
+    if LastStopProof.MISSING in proofs and candidate.name != evidence.proven_last:
+        return LastStopProof.MISSING
+    return LastStopProof.PROVEN
 
 
 def members_at_stake(evidence: Evidence, first: MemberEvidence) -> list[MemberEvidence]:
@@ -59,23 +59,23 @@ def members_at_stake(evidence: Evidence, first: MemberEvidence) -> list[MemberEv
     return [member for member in others if not _has_followed(evidence, member)]
 
 
-def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidence) -> Proof:
+def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidence) -> LastStopProof:
     """Try to prove that the candidate has all the data that `other` had when `other` stopped."""
     candidate_stop = stop_of(evidence, candidate)
     other_stop = stop_of(evidence, other)
     if candidate_stop is None or other_stop is None:
-        return Proof.MISSING
+        return LastStopProof.MISSING
     if candidate_stop.uuid != other_stop.uuid or _has_bootstrap_flag(other, evidence.cluster):
-        return Proof.REFUTED
+        return LastStopProof.REFUTED
     if other_stop.position is None:
-        return Proof.MISSING
+        return LastStopProof.MISSING
     if _went_on_without(candidate.name, candidate_stop, other_stop) or _missed_a_view(evidence, other_stop):
-        return Proof.REFUTED
+        return LastStopProof.REFUTED
     if candidate_stop.position is not None:
-        return Proof.PROVEN
+        return LastStopProof.PROVEN
     # Members that were killed together also name each other, whichever had more data.
     left_before = other_stop.view is not None and _was_shut_down(other)
-    return Proof.PROVEN if left_before else Proof.MISSING
+    return LastStopProof.PROVEN if left_before else LastStopProof.MISSING
 
 
 def may_lack_data(evidence: Evidence, chosen: MemberEvidence) -> bool:
@@ -128,7 +128,7 @@ def stop_of(evidence: Evidence, member: MemberEvidence) -> LastStop | None:
     is_chosen = member.name == facts.chosen_pod
     has_gone_on = is_chosen and (_is_in_component(evidence, member) or former_history(evidence, member))
     stops = []
-    data = holding(member)
+    data = contents_of(member)
     if isinstance(data, Known) and not has_gone_on:
         stops.append(LastStop(data.value.uuid or ZERO, data.value.position, view=data.value.view))
     # A member that has joined since has more data than its log says. That is no harm in the chosen member.
@@ -220,7 +220,11 @@ def _is_in_component(evidence: Evidence, member: MemberEvidence) -> bool:
     server = server_of(member)
     if server is not None:
         return server.primary
-    runs = isinstance(member.pod, Known) and member.pod.value.running and member.name not in unasked(evidence)
+    runs = (
+        isinstance(member.pod, Known)
+        and member.pod.value.running
+        and member.name not in possible_writers(evidence)
+    )
     has_joined = member.last_stop is not None and member.last_stop.joined
     is_listed = any(member.name in component.names for component in components(evidence))
     return runs and (has_joined or is_listed)
@@ -240,7 +244,7 @@ def _has_followed(evidence: Evidence, member: MemberEvidence) -> bool:
 
 def _history_uuid(member: MemberEvidence) -> str:
     """Return the UUID of the member's Galera history, or "" if it is unknown."""
-    data = holding(member)
+    data = contents_of(member)
     return data.value.uuid if isinstance(data, Known) else ""
 
 

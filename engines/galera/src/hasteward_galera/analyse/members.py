@@ -14,13 +14,18 @@ from hasteward import (
     Known,
     Unread,
 )
-from hasteward_galera.analyse.components import cannot_accept_writes, server_of, serves_by_probe, unasked
+from hasteward_galera.analyse.authority import AuthorityDecision
+from hasteward_galera.analyse.components import (
+    cannot_accept_writes,
+    possible_writers,
+    server_of,
+    serves_by_probe,
+)
 from hasteward_galera.analyse.last_stop import former_history, member_ahead_of
 from hasteward_galera.analyse.outage import Outage
 from hasteward_galera.analyse.remedy import remedy_of
-from hasteward_galera.analyse.space import hangs
-from hasteward_galera.analyse.standing import Holding, Kind, Standing
-from hasteward_galera.analyse.verdict import Verdict
+from hasteward_galera.analyse.space import waits_for_space
+from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
 from hasteward_galera.facts.formatting import counted, human, listed
 
@@ -36,7 +41,7 @@ _APART = {
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class MemberHealth:
     """A member's health, with the evidence for it and the evidence that is `missing`."""
 
     health: Health
@@ -44,14 +49,14 @@ class State:
     missing: tuple[str, ...] = ()
 
 
-def find_conflict(evidence: Evidence, decision: Verdict) -> str:
+def find_conflict(evidence: Evidence, decision: AuthorityDecision) -> str:
     """Return why a second cluster with another history may be accepting writes, or "" if none can be."""
     if len({component.uuid for component in decision.components}) > 1:
         return "another Primary component accepts writes too, and it is unknown which has the right data"
     silent = [
         member.name
         for member in evidence.members
-        if decision.standings[member.name] is Standing.UNKNOWN and member.name in unasked(evidence)
+        if decision.standings[member.name] is Standing.UNKNOWN and member.name in possible_writers(evidence)
     ]
     if silent and decision.components:
         return f"{listed(silent)} did not answer and may accept writes with another history"
@@ -59,7 +64,11 @@ def find_conflict(evidence: Evidence, decision: Verdict) -> str:
 
 
 def assess(
-    member: MemberEvidence, evidence: Evidence, decision: Verdict, conflict: str, outage: Outage | None
+    member: MemberEvidence,
+    evidence: Evidence,
+    decision: AuthorityDecision,
+    conflict: str,
+    outage: Outage | None,
 ) -> Assessment:
     """Assess one member: its health, the evidence, and the repair that it needs.
 
@@ -128,7 +137,7 @@ def with_cause(text: str, member: MemberEvidence) -> str:
     return f"{text}; {cause}" if cause else text
 
 
-def _role(member: MemberEvidence, decision: Verdict) -> str:
+def _role(member: MemberEvidence, decision: AuthorityDecision) -> str:
     """Return the member's role as the triage report shows it, such as "synced" or "stopped"."""
     server = server_of(member)
     if server is not None and server.primary:
@@ -158,28 +167,28 @@ def _role_by_pod(member: MemberEvidence) -> str:
 # --- health -----------------------------------------------------------------------------------------------
 
 
-def _member_health(member: MemberEvidence, standing: Standing, conflict: str) -> State:
+def _member_health(member: MemberEvidence, standing: Standing, conflict: str) -> MemberHealth:
     """Determine the member's health from its pod and, if the pod runs, from its server."""
     match member.pod:
         case Absent():
-            return State(Health.DOWN)
+            return MemberHealth(Health.DOWN)
         case Unread(why):
-            return State(Health.UNDETERMINABLE, missing=(why,))
-        case Known(pod) if not pod.alive or hangs(member):
-            return State(Health.DOWN, missing=_why_files_unread(member, standing))
+            return MemberHealth(Health.UNDETERMINABLE, missing=(why,))
+        case Known(pod) if not pod.alive or waits_for_space(member):
+            return MemberHealth(Health.DOWN, missing=_why_files_unread(member, standing))
         case Known():
             return _running_health(member, standing, conflict)
 
 
-def _running_health(member: MemberEvidence, standing: Standing, conflict: str) -> State:
+def _running_health(member: MemberEvidence, standing: Standing, conflict: str) -> MemberHealth:
     """Determine the health of a member whose container runs, whether or not its server answered."""
     match member.server:
         case Known(server):
             return _server_health(server, standing, conflict)
         case Unread(why) if serves_by_probe(member):
-            return State(Health.HEALTHY, ("Synced and Primary, by its readiness probe",), (why,))
+            return MemberHealth(Health.HEALTHY, ("Synced and Primary, by its readiness probe",), (why,))
         case Absent(why) | Unread(why):
-            return State(Health.UNDETERMINABLE, missing=(why,))
+            return MemberHealth(Health.UNDETERMINABLE, missing=(why,))
 
 
 def _why_files_unread(member: MemberEvidence, standing: Standing) -> tuple[str, ...]:
@@ -189,27 +198,27 @@ def _why_files_unread(member: MemberEvidence, standing: Standing) -> tuple[str, 
     return (member.files.reason,) if isinstance(member.files, Unread) else ()
 
 
-def _server_health(server: ServerFacts, standing: Standing, conflict: str) -> State:
+def _server_health(server: ServerFacts, standing: Standing, conflict: str) -> MemberHealth:
     """Determine the health of a server that answered.
 
     `conflict` says why a second cluster may be accepting writes. While it is set, no server is healthy.
     """
     facts = (f"{server.state}, {'Primary' if server.primary else 'not Primary'}, component of {server.size}",)
     if not server.primary:
-        return State(Health.NOT_STREAMING, facts)
+        return MemberHealth(Health.NOT_STREAMING, facts)
     if standing in _APART:
-        return State(Health.NOT_STREAMING, (*facts, _APART[standing]))
+        return MemberHealth(Health.NOT_STREAMING, (*facts, _APART[standing]))
     if conflict:
-        return State(Health.UNDETERMINABLE, facts, (conflict,))
+        return MemberHealth(Health.UNDETERMINABLE, facts, (conflict,))
     if not server.synced:
-        return State(Health.LAGGING, facts)
+        return MemberHealth(Health.LAGGING, facts)
     if server.stalled or server.queue > LAG_SETS:
-        return State(Health.LAGGING, (*facts, f"{server.queue} write-sets to apply"))
-    return State(Health.HEALTHY, facts)
+        return MemberHealth(Health.LAGGING, (*facts, f"{server.queue} write-sets to apply"))
+    return MemberHealth(Health.HEALTHY, facts)
 
 
 def _data_at_risk(
-    member: MemberEvidence, decision: Verdict, standing: Standing, former_uuid: str
+    member: MemberEvidence, decision: AuthorityDecision, standing: Standing, former_uuid: str
 ) -> Branch | None:
     """Describe what overwriting the member would lose, or return None if it would lose nothing.
 
@@ -226,11 +235,11 @@ def _data_at_risk(
     return Branch(_describe_data(data.value, former_uuid), None)
 
 
-def _describe_data(data: Holding, former_uuid: str) -> str:
+def _describe_data(data: MemberContents, former_uuid: str) -> str:
     """Describe a member's data for the user. `former_uuid` is set if a bootstrap has changed its UUID."""
-    if data.kind is Kind.UNFINISHED:
+    if data.kind is DataKind.UNFINISHED:
         return "the remains of an incomplete state transfer"
-    if data.kind is Kind.UNJOINED:
+    if data.kind is DataKind.UNJOINED:
         return "data without a history"
     position = str(data.position) if data.position is not None else f"{data.uuid[:8]}, position unknown"
     if former_uuid:
@@ -250,7 +259,7 @@ def _process_state(member: MemberEvidence, pod: PodFacts) -> str:
         return "not running"
     if pod.terminating:
         return "shutting down"
-    if hangs(member):
+    if waits_for_space(member):
         return "waiting for free space"
     return "starting" if cannot_accept_writes(member) else "running"
 
@@ -269,7 +278,9 @@ def _pod_evidence(member: MemberEvidence) -> tuple[str, ...]:
             return ()
 
 
-def _position_evidence(member: MemberEvidence, decision: Verdict, former_uuid: str) -> tuple[str, ...]:
+def _position_evidence(
+    member: MemberEvidence, decision: AuthorityDecision, former_uuid: str
+) -> tuple[str, ...]:
     """Return the report's lines about the member's position, followed by any non-authoritative hints.
 
     `former_uuid` is set if the operator's bootstrap has given the member a new UUID.
@@ -284,7 +295,7 @@ def _position_evidence(member: MemberEvidence, decision: Verdict, former_uuid: s
             lines = (f"has all its data of {former_uuid[:8]}, continued as {data.position}",)
         elif data.position is not None:
             lines = (f"at {data.position} ({data.provenance}, from {reading.source})",)
-        elif data.kind is not Kind.DATA:
+        elif data.kind is not DataKind.DATA:
             lines = (f"its data: {data.kind} ({reading.source})",)
     # The operator never clears the positions of its last recovery. Hide them once the server is past them.
     server = server_of(member)
@@ -305,7 +316,7 @@ def _disk_evidence(member: MemberEvidence) -> tuple[str, ...]:
             return ()
 
 
-def _details(member: MemberEvidence, decision: Verdict, standing: Standing) -> dict[str, Any]:
+def _details(member: MemberEvidence, decision: AuthorityDecision, standing: Standing) -> dict[str, Any]:
     """Return the member's `details` for the JSON report.
 
     Sizes are in bytes, states have Galera's own names, and unknown values are None.

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import Known
-from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose
+from hasteward_galera.analyse.authority import AuthorityDecision
+from hasteward_galera.analyse.bootstrap import BootstrapChoice, NoChoice, choose_bootstrap_member
 from hasteward_galera.analyse.components import server_of, serves_by_probe
-from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
-from hasteward_galera.analyse.hazard import reads_states, wrong_start
+from hasteward_galera.analyse.hazard import reads_states, why_bootstrap_is_unsafe
 from hasteward_galera.analyse.last_stop import flagged_member
-from hasteward_galera.analyse.verdict import Verdict
+from hasteward_galera.analyse.operator_activity import OperatorWork, failed_recovery, work_of
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
 
@@ -32,7 +32,7 @@ _LATCH_SECONDS = 60
 _SAME_UUID = "A node with the same UUID already exists"
 
 
-class Course(StrEnum):
+class RecoveryStatus(StrEnum):
     """How the operator's own recovery goes."""
 
     #: nothing to recover, not noticed yet, or suspended
@@ -49,7 +49,7 @@ class Course(StrEnum):
 class Recovery:
     """The operator's recovery; `reason` says why it cannot be left alone."""
 
-    course: Course
+    course: RecoveryStatus
     reason: str = ""
 
 
@@ -60,12 +60,12 @@ class Outage:
     `partitioned` is set if all servers run, but cannot reach each other.
     """
 
-    start: Choice | NoChoice
+    start: BootstrapChoice | NoChoice
     recovery: Recovery
     partitioned: bool
 
 
-def outage_of(evidence: Evidence, decision: Verdict) -> Outage | None:
+def outage_of(evidence: Evidence, decision: AuthorityDecision) -> Outage | None:
     """Describe the cluster's outage, or return None if any server is Primary."""
     servers = [server_of(member) for member in evidence.members]
     if decision.components or any(server is not None and server.primary for server in servers):
@@ -73,38 +73,40 @@ def outage_of(evidence: Evidence, decision: Verdict) -> Outage | None:
     if any(serves_by_probe(member) for member in evidence.members):
         return None
     apart = [server is not None and server.size < len(servers) for server in servers]
-    return Outage(choose(evidence, decision), recovery_of(evidence, decision), partitioned=all(apart))
+    return Outage(
+        choose_bootstrap_member(evidence, decision), recovery_of(evidence, decision), partitioned=all(apart)
+    )
 
 
-def recovery_of(evidence: Evidence, decision: Verdict) -> Recovery:
+def recovery_of(evidence: Evidence, decision: AuthorityDecision) -> Recovery:
     """Assess the operator's recovery of a cluster that has no Primary component."""
     facts = evidence.cluster
-    if work_of(evidence) is Work.CREATING:
-        return Recovery(Course.UNDER_WAY)
+    if work_of(evidence) is OperatorWork.CREATING:
+        return Recovery(RecoveryStatus.UNDER_WAY)
     if facts.suspended:
-        return Recovery(Course.IDLE)
+        return Recovery(RecoveryStatus.IDLE)
     if not facts.latched:
-        return Recovery(Course.UNDER_WAY if _begins_soon(evidence, decision) else Course.IDLE)
+        return Recovery(RecoveryStatus.UNDER_WAY if _begins_soon(evidence, decision) else RecoveryStatus.IDLE)
     return _assess_running_recovery(evidence, decision)
 
 
-def _assess_running_recovery(evidence: Evidence, decision: Verdict) -> Recovery:
+def _assess_running_recovery(evidence: Evidence, decision: AuthorityDecision) -> Recovery:
     """Classify a recovery that the operator has begun as stuck, unsafe, under way or unproven."""
     if why := _why_stuck(evidence):
-        return Recovery(Course.STUCK, why)
+        return Recovery(RecoveryStatus.STUCK, why)
     if why := _why_unsafe(evidence, decision):
-        return Recovery(Course.UNSAFE, why)
+        return Recovery(RecoveryStatus.UNSAFE, why)
     # Without a flag, the operator chooses only after it has recovered the position of every member.
     if decision.newest or evidence.cluster.chosen_pod or flagged_member(evidence) is not None:
-        return Recovery(Course.UNDER_WAY)
-    return Recovery(Course.UNPROVEN, "nothing shows yet that it will find the right member")
+        return Recovery(RecoveryStatus.UNDER_WAY)
+    return Recovery(RecoveryStatus.UNPROVEN, "nothing shows yet that it will find the right member")
 
 
 def threat(evidence: Evidence) -> str:
     """Return how the operator or the next restart would stop or damage a serving cluster; "" if not."""
     facts = evidence.cluster
     stale = [member.name for member in evidence.members if member.stale_bootstrap]
-    if facts.creating or work_of(evidence) is Work.RECOVERING:
+    if facts.creating or work_of(evidence) is OperatorWork.RECOVERING:
         return ""  # the operator removes 1-bootstrap.cnf, and sets GaleraReady, once all pods are ready
     if facts.latched:
         return "GaleraReady is False, so the operator would stop all members to recover them"
@@ -113,7 +115,7 @@ def threat(evidence: Evidence) -> str:
     return f"1-bootstrap.cnf is still on {listed(stale)}" if stale else ""
 
 
-def _begins_soon(evidence: Evidence, decision: Verdict) -> bool:
+def _begins_soon(evidence: Evidence, decision: AuthorityDecision) -> bool:
     """Tell whether the operator has noticed the outage, and will recover from the right member."""
     facts = evidence.cluster
     ready = facts.conditions.get("Ready")
@@ -177,10 +179,10 @@ def _does_not_start(member: MemberEvidence) -> bool:
     return pod_stays and server_of(member) is None and bool(member.cause) and not is_transient
 
 
-def _why_unsafe(evidence: Evidence, decision: Verdict) -> str:
+def _why_unsafe(evidence: Evidence, decision: AuthorityDecision) -> str:
     """Return why the operator's recovery would lose data, or "" if no reason is known."""
     if decision.illegible:
         return (
             f"it would wait for {listed(decision.illegible)} for ever, or overwrite its files without a copy"
         )
-    return wrong_start(evidence, decision)
+    return why_bootstrap_is_unsafe(evidence, decision)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import Absent, Known, Reading, Unread, why_not
-from hasteward_galera.analyse.standing import Holding, Kind, Standing
+from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, MemberEvidence, PodFacts
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import claim_of
@@ -34,10 +34,10 @@ class OpenQuestion:
     member: str = ""
 
 
-def ask(
+def questions_about(
     member: MemberEvidence,
     standing: Standing,
-    reading: Reading[Holding],
+    reading: Reading[MemberContents],
     reference_name: str,
     reference_uuid: str,
 ) -> list[OpenQuestion]:
@@ -49,12 +49,12 @@ def ask(
         case Standing.UNKNOWN:
             return [OpenQuestion(Uncertainty.UNREAD, why_unknown(member, reading), member.name)]
         case Standing.OWN:
-            return [own(member, reading, reference_name, reference_uuid)]
+            return [own_data_question(member, reading, reference_name, reference_uuid)]
         case _:
             return []
 
 
-def why_unknown(member: MemberEvidence, reading: Reading[Holding]) -> str:
+def why_unknown(member: MemberEvidence, reading: Reading[MemberContents]) -> str:
     """Explain why a member's data cannot be compared with the data of the others."""
     match reading:
         case Absent(why) | Unread(why):
@@ -72,8 +72,8 @@ def why_unknown(member: MemberEvidence, reading: Reading[Holding]) -> str:
             )
 
 
-def own(
-    member: MemberEvidence, reading: Reading[Holding], reference_name: str, reference_uuid: str
+def own_data_question(
+    member: MemberEvidence, reading: Reading[MemberContents], reference_name: str, reference_uuid: str
 ) -> OpenQuestion:
     """Return the open question about a member that has, or may have, data that the reference lacks."""
     match reading:
@@ -98,7 +98,7 @@ def own(
             )
 
 
-def unread(member: MemberEvidence, reading: Reading[Holding]) -> OpenQuestion:
+def unread_data_question(member: MemberEvidence, reading: Reading[MemberContents]) -> OpenQuestion:
     """Return the open question about a member whose data could not be read during an outage.
 
     It suggests deleting the PVC only after a real attempt to read the idle volume has failed. Files that
@@ -123,7 +123,7 @@ def _has_ended(pod: PodFacts) -> bool:
     return not pod.running and not pod.terminating
 
 
-def without_position(holdings: Mapping[str, Reading[Holding]]) -> list[OpenQuestion]:
+def no_position_questions(holdings: Mapping[str, Reading[MemberContents]]) -> list[OpenQuestion]:
     """Return the open questions for a cluster in which no member has a position.
 
     If some members have data nevertheless, the user has to choose between them.
@@ -132,7 +132,7 @@ def without_position(holdings: Mapping[str, Reading[Holding]]) -> list[OpenQuest
     members_with_data = [
         name
         for name, data in holdings.items()
-        if isinstance(data, Known) and data.value.kind is Kind.UNJOINED
+        if isinstance(data, Known) and data.value.kind is DataKind.UNJOINED
     ]
     if not members_with_data:
         return [OpenQuestion(Uncertainty.NO_DATA, "no member has data of a Galera cluster")]

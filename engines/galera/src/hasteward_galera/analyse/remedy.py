@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Absent, Authority, Health, Known, Remediation, Unread
-from hasteward_galera.analyse.bootstrap import Choice, NoChoice
+from hasteward_galera.analyse.authority import AuthorityDecision
+from hasteward_galera.analyse.bootstrap import BootstrapChoice, NoChoice
 from hasteward_galera.analyse.components import has_no_socket, server_of, serves_without_history
-from hasteward_galera.analyse.grace import work_of
-from hasteward_galera.analyse.outage import Course, Outage
-from hasteward_galera.analyse.space import hangs, is_full, would_fit
+from hasteward_galera.analyse.operator_activity import work_of
+from hasteward_galera.analyse.outage import Outage, RecoveryStatus
+from hasteward_galera.analyse.space import is_full, waits_for_space, would_fit
 from hasteward_galera.analyse.standing import Standing
-from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import (
     BY_HELPER,
     BY_STOP,
@@ -36,7 +36,11 @@ class Remedy:
 
 
 def remedy_of(
-    member: MemberEvidence, evidence: Evidence, decision: Verdict, health: Health, outage: Outage | None
+    member: MemberEvidence,
+    evidence: Evidence,
+    decision: AuthorityDecision,
+    health: Health,
+    outage: Outage | None,
 ) -> Remedy:
     """Choose the least invasive remedy for one member. `outage` is set if no server is Primary."""
     standing = decision.standings[member.name]
@@ -55,7 +59,9 @@ def remedy_of(
     return _remedy_beside_component(member, evidence, decision)
 
 
-def _remedy_beside_component(member: MemberEvidence, evidence: Evidence, decision: Verdict) -> Remedy:
+def _remedy_beside_component(
+    member: MemberEvidence, evidence: Evidence, decision: AuthorityDecision
+) -> Remedy:
     """Choose the remedy for an unhealthy member while a Primary component is running."""
     standing = decision.standings[member.name]
     match member.pod:
@@ -70,7 +76,7 @@ def _remedy_beside_component(member: MemberEvidence, evidence: Evidence, decisio
             peers = [other for other in inside if other is not member]
             if member.name in decision.illegible and not member.too_small:
                 return Remedy(Remediation.RESEED, "its files give no position")
-            if pod.alive and not hangs(member):
+            if pod.alive and not waits_for_space(member):
                 return _remedy_for_running(member, standing, peers)
             return _remedy_for_down(member, pod, standing, peers)
 
@@ -193,21 +199,21 @@ def _remedy_for_crash_loop(restarts: str, standing: Standing) -> Remedy:
             return _wait(f"it does not start ({restarts}), and its data may not be on another member")
 
 
-def _remedy_in_outage(member: MemberEvidence, decision: Verdict, outage: Outage) -> Remedy:
+def _remedy_in_outage(member: MemberEvidence, decision: AuthorityDecision, outage: Outage) -> Remedy:
     """Choose a member's remedy during an outage: one member bootstraps, and the others join it."""
-    if outage.recovery.course is Course.UNDER_WAY:
+    if outage.recovery.course is RecoveryStatus.UNDER_WAY:
         return _wait("mariadb-operator is recovering the cluster")
     if outage.partitioned:
         return _wait("its server runs and rejoins once the members can reach each other")
     start = outage.start
-    if isinstance(start, Choice):
+    if isinstance(start, BootstrapChoice):
         if member.name == start.member:
             return Remedy(Remediation.BOOTSTRAP, start.reason)
         return Remedy(Remediation.NONE, f"it joins once {start.member} has started the cluster")
     return _remedy_without_choice(member, decision, start)
 
 
-def _remedy_without_choice(member: MemberEvidence, decision: Verdict, start: NoChoice) -> Remedy:
+def _remedy_without_choice(member: MemberEvidence, decision: AuthorityDecision, start: NoChoice) -> Remedy:
     """Return the remedy NONE, with advice, for an outage in which no bootstrap member could be chosen."""
     standing = decision.standings[member.name]
     if standing is Standing.IN and decision.authority is Authority.PROVABLE:

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from hasteward import Absent, Authority, Health, Known, Unread, why_not
-from hasteward_galera.analyse.gtids import Comparison, compare
-from hasteward_galera.analyse.replication import primary_doubt
+from hasteward_galera.analyse.gtids import GtidComparison, compare
+from hasteward_galera.analyse.replication_primary import primary_doubt
 from hasteward_galera.evidence import Channel, ClusterFacts, ReplicationEvidence, ReplicationMember
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.replication import describe_error
@@ -16,7 +16,7 @@ from hasteward_galera.facts.replication import describe_error
 _LAG_SECONDS = 60
 
 
-class Fault(Enum):
+class ReplicaFault(Enum):
     """Why a member does not have, or will not get, the primary's latest data."""
 
     DOWN = auto()
@@ -31,21 +31,21 @@ class Fault(Enum):
 
 _HEALTH = {
     None: Health.HEALTHY,
-    Fault.DOWN: Health.DOWN,
-    Fault.UNREAD: Health.UNDETERMINABLE,
-    Fault.LAGGING: Health.LAGGING,
+    ReplicaFault.DOWN: Health.DOWN,
+    ReplicaFault.UNREAD: Health.UNDETERMINABLE,
+    ReplicaFault.LAGGING: Health.LAGGING,
 }
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class ReplicaState:
     """The replication state of a member. `fault` is None if it is healthy.
 
     `text` continues a sentence that begins with the member's name. `errors` are the error numbers of its
     replication threads.
     """
 
-    fault: Fault | None
+    fault: ReplicaFault | None
     text: str
     errors: tuple[int, ...] = ()
 
@@ -55,22 +55,22 @@ class State:
         return _HEALTH.get(self.fault, Health.NOT_STREAMING)
 
 
-def state_of(evidence: ReplicationEvidence, member: ReplicationMember) -> State:
+def state_of(evidence: ReplicationEvidence, member: ReplicationMember) -> ReplicaState:
     """Determine whether the member runs and replicates from the primary, and if not, what is wrong."""
     if not isinstance(member.server, Known):
         return _state_without_answer(evidence.cluster, member)
     if member.name == evidence.cluster.primary:
-        return State(None, "is the operator's primary")
+        return ReplicaState(None, "is the operator's primary")
     channel = member.server.value.channel
     if channel is None:
-        return State(Fault.DETACHED, "does not replicate from any server")
+        return ReplicaState(ReplicaFault.DETACHED, "does not replicate from any server")
     if _has_other_source(evidence, channel):
         text = f"replicates from {channel.host}, not from the primary {evidence.cluster.primary}"
-        return State(Fault.OTHER_SOURCE, text + _error_suffix(channel.errors), channel.errors)
+        return ReplicaState(ReplicaFault.OTHER_SOURCE, text + _error_suffix(channel.errors), channel.errors)
     return _state_by_threads(evidence.cluster, channel)
 
 
-def _state_without_answer(facts: ClusterFacts, member: ReplicationMember) -> State:
+def _state_without_answer(facts: ClusterFacts, member: ReplicationMember) -> ReplicaState:
     """Determine the state of a member whose server did not answer.
 
     The liveness probe kills a replica whose threads have stopped, so its replication error can usually be
@@ -85,8 +85,10 @@ def _state_without_answer(facts: ClusterFacts, member: ReplicationMember) -> Sta
         else ""
     )
     if isinstance(pod, Absent) or (isinstance(pod, Known) and not pod.value.alive):
-        return State(Fault.DOWN, f"is down{last}", errors)
-    return State(Fault.STOPPED if errors else Fault.UNREAD, f"could not be queried{last}", errors)
+        return ReplicaState(ReplicaFault.DOWN, f"is down{last}", errors)
+    return ReplicaState(
+        ReplicaFault.STOPPED if errors else ReplicaFault.UNREAD, f"could not be queried{last}", errors
+    )
 
 
 def _has_other_source(evidence: ReplicationEvidence, channel: Channel) -> bool:
@@ -101,7 +103,7 @@ def _has_other_source(evidence: ReplicationEvidence, channel: Channel) -> bool:
     return channel.host.partition(".")[0] in others
 
 
-def _state_by_threads(facts: ClusterFacts, channel: Channel) -> State:
+def _state_by_threads(facts: ClusterFacts, channel: Channel) -> ReplicaState:
     """Determine a replica's state from its threads and its lag: stopped, connecting, lagging or healthy."""
     why = _error_suffix(channel.errors)
     thread_states = {"I/O": channel.io, "SQL": channel.sql}
@@ -109,13 +111,15 @@ def _state_by_threads(facts: ClusterFacts, channel: Channel) -> State:
     if stopped:
         plural = "s" if len(stopped) > 1 else ""
         threads = f"{' and '.join(stopped)} thread{plural}"
-        return State(Fault.STOPPED, f"has stopped its {threads}{why or ' without an error'}", channel.errors)
+        return ReplicaState(
+            ReplicaFault.STOPPED, f"has stopped its {threads}{why or ' without an error'}", channel.errors
+        )
     if channel.io != "Yes" or channel.behind is None:
-        return State(Fault.CONNECTING, f"is not connected to the primary{why}", channel.errors)
+        return ReplicaState(ReplicaFault.CONNECTING, f"is not connected to the primary{why}", channel.errors)
     limit = max(channel.delay + _LAG_SECONDS, facts.replica.max_lag)
     delay = f", with a configured delay of {channel.delay} s" if channel.delay else ""
     text = f"is {channel.behind} s behind the primary (threshold {limit} s{delay})"
-    return State(Fault.LAGGING if channel.behind > limit else None, text)
+    return ReplicaState(ReplicaFault.LAGGING if channel.behind > limit else None, text)
 
 
 def _error_suffix(errors: tuple[int, ...]) -> str:
@@ -123,7 +127,7 @@ def _error_suffix(errors: tuple[int, ...]) -> str:
     return f": {' and '.join(map(describe_error, errors))}" if errors else ""
 
 
-def compared(evidence: ReplicationEvidence, member: ReplicationMember) -> Comparison | None:
+def compare_with_primary(evidence: ReplicationEvidence, member: ReplicationMember) -> GtidComparison | None:
     """Compare the member's GTIDs with the primary's. Return None if either side is unknown or in doubt."""
     primary = evidence.primary
     if primary is None or not isinstance(member.server, Known) or primary_doubt(evidence):
@@ -141,7 +145,7 @@ def _may_have_older_gtids(evidence: ReplicationEvidence, member: ReplicationMemb
     settings = evidence.cluster.replica
     if "PrimarySwitched" not in evidence.cluster.conditions:
         return False
-    if member.channel is None or state_of(evidence, member).fault is Fault.OTHER_SOURCE:
+    if member.channel is None or state_of(evidence, member).fault is ReplicaFault.OTHER_SOURCE:
         return True
     return settings.keeps_binlogs or (member.channel.uses_slave_pos and settings.slave_pos_means_demoted)
 
@@ -154,15 +158,15 @@ def needs_binlog_start(evidence: ReplicationEvidence) -> bool:
     primary = evidence.primary
     if primary is None or primary.applied or "PrimarySwitched" not in evidence.cluster.conditions:
         return False
-    comparisons = [compared(evidence, member) for member in evidence.members]
+    comparisons = [compare_with_primary(evidence, member) for member in evidence.members]
     return any(gtids.errant or gtids.unknown for gtids in comparisons if gtids is not None)
 
 
-def errant(evidence: ReplicationEvidence) -> dict[str, str]:
+def errant_members(evidence: ReplicationEvidence) -> dict[str, str]:
     """Return the members with transactions that the primary lacks, each with its last errant GTIDs."""
     by_member = {}
     for member in evidence.members:
-        comparison = compared(evidence, member)
+        comparison = compare_with_primary(evidence, member)
         if comparison and comparison.errant:
             by_member[member.name] = listed(map(str, comparison.errant))
     return by_member
@@ -173,13 +177,13 @@ def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
     primary = evidence.cluster.primary
     if doubt := primary_doubt(evidence):
         return Authority.UNDETERMINABLE, doubt
-    if names := errant(evidence):
+    if names := errant_members(evidence):
         return Authority.DIVERGED, f"the primary {primary} lacks transactions of {listed(names)}"
     if isinstance(evidence.binlog_start, Unread):
         reason = evidence.binlog_start.reason
         return Authority.UNDETERMINABLE, f"it is unknown at which GTID {primary} was promoted: {reason}"
     for member in evidence.members:
-        gtids = compared(evidence, member)
+        gtids = compare_with_primary(evidence, member)
         if gtids is None:
             return (
                 Authority.UNDETERMINABLE,
@@ -190,12 +194,12 @@ def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
     return Authority.PROVABLE, f"GTIDs show no transaction that the primary {primary} lacks"
 
 
-def notes(evidence: ReplicationEvidence, *, writes: bool) -> list[str]:
+def replica_notes(evidence: ReplicationEvidence, *, writes: bool) -> list[str]:
     """Return the notes about unhealthy replicas for the plan of a run that works on the primary.
 
     If the run `writes`, each note also says whether the replica will receive the change.
     """
-    outcomes = {Fault.LAGGING: "gets this change late", Fault.UNREAD: "may miss this change"}
+    outcomes = {ReplicaFault.LAGGING: "gets this change late", ReplicaFault.UNREAD: "may miss this change"}
     lines = [f"{evidence.cluster.primary} is the primary"]
     for member in evidence.members:
         state = state_of(evidence, member)
@@ -203,4 +207,4 @@ def notes(evidence: ReplicationEvidence, *, writes: bool) -> list[str]:
             continue
         outcome = outcomes.get(state.fault, "will miss this change until it replicates again")
         lines.append(f"{member.name} {outcome}: it {state.text}" if writes else f"{member.name} {state.text}")
-    return lines + [f"{name} has transactions that the primary lacks" for name in errant(evidence)]
+    return lines + [f"{name} has transactions that the primary lacks" for name in errant_members(evidence)]

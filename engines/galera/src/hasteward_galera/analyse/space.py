@@ -44,12 +44,12 @@ def is_full(member: MemberEvidence | None) -> bool:
     )
 
 
-def is_short(member: MemberEvidence) -> bool:
+def is_low_on_space(member: MemberEvidence) -> bool:
     """Tell whether the member's volume is full or almost full."""
     return is_full(member) or (isinstance(member.volume, Known) and is_almost_full(member.volume.value))
 
 
-def hangs(member: MemberEvidence) -> bool:
+def waits_for_space(member: MemberEvidence) -> bool:
     """Tell whether the member's server hangs at its start, waiting for free space.
 
     It cannot be receiving a state transfer instead, because none fits on a full volume.

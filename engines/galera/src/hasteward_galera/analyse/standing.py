@@ -53,7 +53,7 @@ class Standing(StrEnum):
         return self in {Standing.IN, Standing.CONTAINED, Standing.EMPTY}
 
 
-class Kind(StrEnum):
+class DataKind(StrEnum):
     """The kind of data that a member has."""
 
     DATA = "data"
@@ -63,13 +63,13 @@ class Kind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
+class MemberContents:
     """The data of a member. `position` is None if only the history is known.
 
     `view` is the last Primary component that it was in; `view_read` is set if that was looked up.
     """
 
-    kind: Kind
+    kind: DataKind
     uuid: str = ""
     position: Position | None = None
     provenance: Provenance | None = None
@@ -88,7 +88,7 @@ class Reference:
     replicas: int
 
 
-def holding(member: MemberEvidence) -> Reading[Holding]:
+def contents_of(member: MemberEvidence) -> Reading[MemberContents]:
     """Determine what data a member has, from its running server or else from its volume.
 
     Only authoritative evidence counts; hints are not used.
@@ -100,24 +100,24 @@ def holding(member: MemberEvidence) -> Reading[Holding]:
         case Absent(why) | Unread(why):
             unanswered = why
     if isinstance(member.claim, Absent):
-        return Known(Holding(Kind.EMPTY, view_read=True), member.claim.proof)
+        return Known(MemberContents(DataKind.EMPTY, view_read=True), member.claim.proof)
     match member.files:
         case Absent(proof):
-            return Known(Holding(Kind.EMPTY, view_read=True), proof)
+            return Known(MemberContents(DataKind.EMPTY, view_read=True), proof)
         case Unread(why):
             return Unread(f"{unanswered}; {why}" if why != unanswered else why)
         case Known(files):
             return _data_of_stopped(member.name, files, member.recovered, source)
 
 
-def _data_of_running(member: MemberEvidence, server: ServerFacts, source: str) -> Reading[Holding]:
+def _data_of_running(member: MemberEvidence, server: ServerFacts, source: str) -> Reading[MemberContents]:
     """Determine a member's data from its server's answer. Return Unread if the server has no position."""
     if server.position is None:
         if serves_without_history(member):
             return Unread(f"{member.name} serves under the zero UUID")
         return Unread(f"{member.name} runs but has no position yet ({server.state})")
-    data = Holding(
-        kind=Kind.DATA,
+    data = MemberContents(
+        kind=DataKind.DATA,
         uuid=server.position.uuid,
         position=server.position,
         provenance=Provenance.LIVE,
@@ -129,7 +129,7 @@ def _data_of_running(member: MemberEvidence, server: ServerFacts, source: str) -
 
 def _data_of_stopped(
     name: str, files: FileFacts, recovered: Reading[Recovered], source: str
-) -> Reading[Holding]:
+) -> Reading[MemberContents]:
     """Determine the data of a stopped member from its files.
 
     The position recovered from InnoDB takes precedence over ``grastate.dat``, which can be edited.
@@ -137,36 +137,36 @@ def _data_of_stopped(
     grastate = files.grastate
     has_zero_uuid = grastate is not None and grastate.uuid == ZERO
     if files.transfer and has_zero_uuid:
-        return Known(Holding(Kind.UNFINISHED, view_read=True), source)
+        return Known(MemberContents(DataKind.UNFINISHED, view_read=True), source)
     match recovered:
         case Known(innodb) if innodb.position is not None:
             return Known(_data_by_innodb(innodb.position, files, innodb), source)
         case Known() if grastate is not None and grastate.position is not None:
             return Unread(f"grastate.dat of {name} has position {grastate.position}, but InnoDB has none")
         case Known():
-            kind = Kind.UNJOINED if files.schemas else Kind.EMPTY
-            return Known(Holding(kind, view_read=True), source)
+            kind = DataKind.UNJOINED if files.schemas else DataKind.EMPTY
+            return Known(MemberContents(kind, view_read=True), source)
         case Absent(why) | Unread(why):
             return _data_without_recovery(name, files, source, why)
 
 
-def _data_without_recovery(name: str, files: FileFacts, source: str, why: str) -> Reading[Holding]:
+def _data_without_recovery(name: str, files: FileFacts, source: str, why: str) -> Reading[MemberContents]:
     """Determine a stopped member's data without a position from InnoDB; `why` says why there is none."""
     grastate = files.grastate
     if grastate is not None and grastate.uuid != ZERO:
         return Known(_data_by_grastate(grastate, files), source)
     if not files.schemas:
-        return Known(Holding(Kind.EMPTY, view_read=True), source)
+        return Known(MemberContents(DataKind.EMPTY, view_read=True), source)
     return Unread(
         f"grastate.dat of {name} has no history, and the position in InnoDB was not recovered: {why}"
     )
 
 
-def _data_by_grastate(grastate: Grastate, files: FileFacts) -> Holding:
+def _data_by_grastate(grastate: Grastate, files: FileFacts) -> MemberContents:
     """Describe a member's data by ``grastate.dat`` alone. With seqno -1 the position is unknown."""
     provenance = Provenance.CLEAN if grastate.position is not None else None
-    return Holding(
-        kind=Kind.DATA,
+    return MemberContents(
+        kind=DataKind.DATA,
         uuid=grastate.uuid,
         position=grastate.position,
         provenance=provenance,
@@ -175,7 +175,7 @@ def _data_by_grastate(grastate: Grastate, files: FileFacts) -> Holding:
     )
 
 
-def _data_by_innodb(position: Position, files: FileFacts, innodb: Recovered) -> Holding:
+def _data_by_innodb(position: Position, files: FileFacts, innodb: Recovered) -> MemberContents:
     """Describe a member's data by the position recovered from InnoDB, with its last known view.
 
     A view from InnoDB is dropped if it belongs to another history. A view from ``gvwstate.dat`` is always
@@ -185,10 +185,10 @@ def _data_by_innodb(position: Position, files: FileFacts, innodb: Recovered) -> 
     view = files.view if files.view is not None else innodb.view
     if view is not None and view.uuid != position.uuid:
         view = View(position.uuid, view.nodes, view.names) if view is files.view else None
-    return Holding(Kind.DATA, position.uuid, position, Provenance.RECOVERED, view, view_read=True)
+    return MemberContents(DataKind.DATA, position.uuid, position, Provenance.RECOVERED, view, view_read=True)
 
 
-def compare(reading: Reading[Holding], reference: Reference) -> Standing:
+def compare(reading: Reading[MemberContents], reference: Reference) -> Standing:
     """Return how the data of a member outside the reference relates to the reference's data."""
     match reading:
         case Absent() | Unread():
@@ -196,18 +196,18 @@ def compare(reading: Reading[Holding], reference: Reference) -> Standing:
         case Known(data):
             pass
     match data.kind:
-        case Kind.EMPTY:
+        case DataKind.EMPTY:
             return Standing.EMPTY
-        case Kind.UNFINISHED:
+        case DataKind.UNFINISHED:
             return Standing.UNFINISHED
-        case Kind.UNJOINED:
+        case DataKind.UNJOINED:
             return Standing.UNJOINED
-        case Kind.DATA:
+        case DataKind.DATA:
             return _compare_data(data, reference)
 
 
 def compare_all(
-    holdings: Mapping[str, Reading[Holding]], reference: Reference, known: Mapping[str, Standing]
+    holdings: Mapping[str, Reading[MemberContents]], reference: Reference, known: Mapping[str, Standing]
 ) -> dict[str, Standing]:
     """Compare every member's data with the reference. `known` has the standings that are already decided.
 
@@ -230,7 +230,7 @@ def compare_all(
     return standings
 
 
-def _is_contained_in(data: Holding, other: Holding) -> bool:
+def _is_contained_in(data: MemberContents, other: MemberContents) -> bool:
     """Tell whether `other` provably includes `data`: same history, no lower seqno, and a common process."""
     return (
         data.position is not None
@@ -243,7 +243,7 @@ def _is_contained_in(data: Holding, other: Holding) -> bool:
     )
 
 
-def _compare_data(data: Holding, reference: Reference) -> Standing:
+def _compare_data(data: MemberContents, reference: Reference) -> Standing:
     """Compare data that has a Galera history with the reference, by UUID, last view and seqno.
 
     Only a server process that was in both components proves containment. A lower seqno alone does not,
@@ -263,7 +263,7 @@ def _compare_data(data: Holding, reference: Reference) -> Standing:
     return Standing.CONTAINED if shares_a_process else _standing_by_majority(data, reference)
 
 
-def _standing_by_majority(data: Holding, reference: Reference) -> Standing:
+def _standing_by_majority(data: MemberContents, reference: Reference) -> Standing:
     """Judge data that is not ahead of the reference, but shares no server process with it.
 
     It is presumed to be contained only if both components were majorities. A minority may have accepted

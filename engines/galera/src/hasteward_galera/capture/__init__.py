@@ -36,7 +36,7 @@ _CHECK_SECONDS = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Stopped:
+class StoppedMember:
     """A stopped member, and where its files can be read: a pod that uses its volumes exclusively."""
 
     name: str
@@ -70,7 +70,7 @@ class _CheckingSink:
 
 
 def save_datadir(
-    context: EngineContext, captures: Captures, member: Stopped, check: Callable[[], None]
+    context: EngineContext, captures: Captures, member: StoppedMember, check: Callable[[], None]
 ) -> str:
     """Capture the member's files into the repository. Returns the id of the proven snapshot.
 

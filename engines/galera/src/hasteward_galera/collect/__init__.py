@@ -40,13 +40,13 @@ from hasteward_galera.analyse.components import (
     components,
     has_no_socket,
     server_of,
-    unasked,
 )
-from hasteward_galera.analyse.grace import Work, work_of
-from hasteward_galera.analyse.hazard import is_shut
+from hasteward_galera.analyse.components import possible_writers as unasked
+from hasteward_galera.analyse.hazard import is_stopped_behind_gate
+from hasteward_galera.analyse.operator_activity import OperatorWork, work_of
 from hasteward_galera.collect.causes import with_logs, with_space
 from hasteward_galera.collect.clusters import SINGLE_SERVER
-from hasteward_galera.collect.deep import deepen
+from hasteward_galera.collect.deep_triage import deepen
 from hasteward_galera.collect.last_stop import with_last_stops, with_proven_last
 from hasteward_galera.collect.login import password
 from hasteward_galera.evidence import (
@@ -81,7 +81,7 @@ from hasteward_galera.resources import (
     claim_of,
     pod_of,
 )
-from hasteward_sql.mysql.quoting import option_file
+from hasteward_sql.mysql.facts.quoting import option_file
 
 __all__ = ["ask", "collect", "read_cluster", "read_pods", "read_server", "read_servers"]
 
@@ -95,15 +95,15 @@ _STALL_SECONDS = 5.0
 _RESTART_SECONDS = 3.0
 #: how long --deep waits for a moment in which nothing starts a server on the files
 _FILES_IN_USE_SECONDS = 120.0
-Rows = Mapping[str, Mapping[str, Any]]
+ObjectsByName = Mapping[str, Mapping[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
 class _Inventory:
     """The pods and PVCs of the namespace, by name."""
 
-    pods: Reading[Rows]
-    claims: Reading[Rows]
+    pods: Reading[ObjectsByName]
+    claims: Reading[ObjectsByName]
 
     @property
     def reading(self) -> Reading[int]:
@@ -153,8 +153,8 @@ def _can_wait_for_restarts(evidence: Evidence) -> bool:
     Waiting helps, because the back-off of a crash loop doubles, and the operator's recovery Jobs end behind
     our scheduling gate. But there is no time while the operator starts the members of a recovered cluster.
     """
-    is_serving = bool(components(evidence)) and work_of(evidence) is not Work.RECOVERING
-    return is_serving or is_shut(evidence)
+    is_serving = bool(components(evidence)) and work_of(evidence) is not OperatorWork.RECOVERING
+    return is_serving or is_stopped_behind_gate(evidence)
 
 
 def _needs_stop(member: MemberEvidence) -> bool:
@@ -246,7 +246,7 @@ def _mariadb_names(context: EngineContext, namespace: str) -> list[str]:
 
 def _list_by_name(
     context: EngineContext, cluster: ClusterRef, resource: Resource, plural: str
-) -> Reading[Rows]:
+) -> Reading[ObjectsByName]:
     """List all objects of one kind in the cluster's namespace, by name. Messages call them `plural`."""
     return attempt(
         f"the list of {plural}",
@@ -314,7 +314,7 @@ def read_pods(
     return {name: _pod_facts(pods, name) for name in names}
 
 
-def _gated_pod_id(pods: Reading[Rows], name: str) -> str:
+def _gated_pod_id(pods: Reading[ObjectsByName], name: str) -> str:
     """Return "UID/resourceVersion" of the member's pod if it waits at our scheduling gate; otherwise ""."""
     if not isinstance(pods, Known) or name not in pods.value:
         return ""
@@ -325,7 +325,7 @@ def _gated_pod_id(pods: Reading[Rows], name: str) -> str:
     return f"{metadata.get('uid')}/{metadata.get('resourceVersion')}"
 
 
-def _pod_facts(pods: Reading[Rows], name: str) -> Reading[PodFacts]:
+def _pod_facts(pods: Reading[ObjectsByName], name: str) -> Reading[PodFacts]:
     """Return the facts of a member's pod. A pod held by our scheduling gate counts as Absent."""
     if not isinstance(pods, Known):
         return Unread(why_not(pods))

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, HastewardError, Known
-from hasteward_galera.analyse.space import is_short, is_too_small
+from hasteward_galera.analyse.space import is_low_on_space, is_too_small
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.logs import (
     decisive_line,
     disk_full,
     ended_in_transfer,
-    found_nobody,
+    found_no_primary_component,
     refused_bytes,
     refused_to_bootstrap,
     reports_damage,
@@ -42,7 +42,7 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
         disk_full=disk_full(latest_log) or disk_full(previous_log),
         refused_bytes=max(refused_bytes(latest_log), refused_bytes(previous_log)),
         transfer_failed=ended_in_transfer(latest_log),
-        found_nobody=found_nobody(latest_log if decisive_line(latest_log) else previous_log),
+        found_nobody=found_no_primary_component(latest_log if decisive_line(latest_log) else previous_log),
         cause=decisive_line(latest_log) or decisive_line(previous_log),
         logs_damage=reports_damage(latest_log),
     )
@@ -61,7 +61,7 @@ def _with_low_space_details(
     context: EngineContext, cluster: ClusterRef, member: MemberEvidence
 ) -> MemberEvidence:
     """Add to a member that is low on space whether it logs a full disk and whether its PVC can grow."""
-    if not is_short(member):
+    if not is_low_on_space(member):
         return member
     if member.alive:
         log = _log_tail(context, cluster, member.name, previous=False)

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from hasteward import (
     Check,
+    CheckStatus,
     ClusterRef,
     EngineContext,
     HastewardError,
     Known,
     Reading,
-    Verdict,
     check_programs,
     why_not,
 )
-from hasteward_galera.analyse.replication import named_primary
+from hasteward_galera.analyse.replication_primary import named_primary
 from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import password
-from hasteward_galera.diagnose.checks import operator, volumes
+from hasteward_galera.diagnose.checks import check_operator, check_pvc_retention
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
@@ -39,8 +39,8 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
     evidence = collect(context, cluster)
     running = [member.name for member in evidence.members if member.alive]
     return (
-        operator(cluster, evidence),
-        volumes(cluster, evidence),
+        check_operator(cluster, evidence),
+        check_pvc_retention(cluster, evidence),
         password_check,
         _check_client_programs(context, cluster, evidence),
         *_check_restore_login(context, cluster, running, secret),
@@ -70,8 +70,8 @@ def _check_restore_login(
     denied = [error for error in failures if "Access denied" in error.message]
     if denied:
         remedy = "make root's password in the server and in its Secret the same"
-        return [Check("restore", f"root cannot log in: {denied[0].message}", Verdict.PROBLEM, remedy)]
-    return [Check("restore", failures[0].message, Verdict.SKIPPED)]
+        return [Check("restore", f"root cannot log in: {denied[0].message}", CheckStatus.PROBLEM, remedy)]
+    return [Check("restore", failures[0].message, CheckStatus.SKIPPED)]
 
 
 def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_password: Reading[str]) -> Check:
@@ -80,7 +80,7 @@ def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_pass
     secret_name, _key = facts.secret
     remedy = f"kubectl auth can-i get secret/{secret_name} -n {cluster.namespace}"
     return Check(
-        "login", f"root's password cannot be read: {why_not(root_password)}", Verdict.PROBLEM, remedy
+        "login", f"root's password cannot be read: {why_not(root_password)}", CheckStatus.PROBLEM, remedy
     )
 
 
@@ -88,5 +88,5 @@ def _check_client_programs(context: EngineContext, cluster: ClusterRef, evidence
     """Check that the container of the first running member has the SQL client and the dump program."""
     running = [member.name for member in evidence.members if member.alive]
     if not running:
-        return Check("programs", "no server runs, so no container was checked", Verdict.SKIPPED)
+        return Check("programs", "no server runs, so no container was checked", CheckStatus.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), *_PROGRAMS)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import cast
 
 from hasteward import ClusterRef, EngineContext, Known, Unread
-from hasteward_galera.analyse.hazard import is_shut
+from hasteward_galera.analyse.hazard import is_stopped_behind_gate
 from hasteward_galera.evidence import Evidence, MemberEvidence
 
 _MEMO_KEY = "fenced readings"
@@ -28,7 +28,7 @@ class FencedReadings:
         self._readings: _Readings = {}
         self._generation = ""
         stateful_set = evidence.stateful_set
-        if is_shut(evidence) and isinstance(stateful_set, Known) and stateful_set.value.gated:
+        if is_stopped_behind_gate(evidence) and isinstance(stateful_set, Known) and stateful_set.value.gated:
             self._readings = cast("_Readings", context.memo.setdefault((cluster, _MEMO_KEY), {}))
             self._generation = stateful_set.value.generation
         else:

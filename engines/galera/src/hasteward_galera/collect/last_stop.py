@@ -17,7 +17,7 @@ from hasteward import (
     split_answers,
 )
 from hasteward_galera.analyse.components import components, server_of
-from hasteward_galera.analyse.last_stop import Proof, flagged_member, stopped_last
+from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, stopped_last
 from hasteward_galera.evidence import Evidence, LastStop, MemberEvidence
 from hasteward_galera.facts.last_stop import WAITING_FILES, parse_last_stop, with_waiting_files
 from hasteward_galera.facts.volumes import script
@@ -54,7 +54,7 @@ def with_proven_last(context: EngineContext, cluster: ClusterRef, evidence: Evid
         return evidence
     evidence = replace(evidence, proven_last=proven_last)
     flagged = flagged_member(evidence)
-    if flagged is not None and stopped_last(evidence, flagged) is Proof.PROVEN:
+    if flagged is not None and stopped_last(evidence, flagged) is LastStopProof.PROVEN:
         context.memo[memo_key] = flagged.name
     return evidence
 

@@ -17,8 +17,8 @@ from hasteward import (
     attempt,
     noted,
 )
-from hasteward_galera.analyse.replicas import Fault, needs_binlog_start, notes, state_of
-from hasteward_galera.analyse.replication import confirm_primary, named_primary, no_primary
+from hasteward_galera.analyse.replicas import ReplicaFault, needs_binlog_start, replica_notes, state_of
+from hasteward_galera.analyse.replication_primary import confirm_primary, named_primary, no_primary
 from hasteward_galera.collect import ask, read_cluster, read_pods
 from hasteward_galera.collect.login import password, require_password
 from hasteward_galera.diagnose.login import require_login
@@ -49,7 +49,7 @@ def collect_replication(
     """
     secret = password(context, cluster, facts)
     evidence = _read_evidence(context, cluster, facts, secret)
-    transient_faults = {Fault.CONNECTING, Fault.LAGGING}
+    transient_faults = {ReplicaFault.CONNECTING, ReplicaFault.LAGGING}
     if any(state_of(evidence, member).fault in transient_faults for member in evidence.members):
         context.clock.sleep(_GRACE_SECONDS)
         evidence = _read_evidence(context, cluster, facts, secret)
@@ -136,7 +136,7 @@ def on_primary(
     guarded_context = context
     if facts.replication:
         confirm_primary(cluster, evidence)
-        with_notes = noted(context, notes(evidence, writes=writes))
+        with_notes = noted(context, replica_notes(evidence, writes=writes))
         guarded_context = replace(with_notes, check_lease=check_lease_and_primary)
     return guarded_context, mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from hasteward import ClusterRef, Diagnosis, TriageReport
-from hasteward_galera.analyse import Analysis, Choice, analyse, choose
+from hasteward_galera.analyse import Analysis, BootstrapChoice, analyse, choose_bootstrap_member
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.diagnose.availability import about_availability
 from hasteward_galera.diagnose.cluster import about_cluster
@@ -88,7 +88,7 @@ def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
     """Return the `details` of the JSON report: components, bootstrap choice, questions and operator."""
     decision = analysis.verdict
     facts = evidence.cluster
-    start = choose(evidence, decision)
+    start = choose_bootstrap_member(evidence, decision)
     return {
         "components": [
             {
@@ -99,7 +99,7 @@ def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
             }
             for component in decision.components
         ],
-        "startFrom": start.member if isinstance(start, Choice) else None,
+        "startFrom": start.member if isinstance(start, BootstrapChoice) else None,
         "startReason": start.reason,
         "questions": [
             {"kind": question.kind.value, "member": question.member, "text": question.text}

@@ -8,7 +8,7 @@ from __future__ import annotations
 from hasteward import ClusterRef, Diagnosis, Known, Severity
 from hasteward_galera.analyse import LAG_SETS, Analysis, work_of
 from hasteward_galera.analyse.components import answering_servers
-from hasteward_galera.diagnose.commands import repair_for, sql_on
+from hasteward_galera.diagnose.commands import repair_command_for, sql_command
 from hasteward_galera.diagnose.login import about_login
 from hasteward_galera.diagnose.space import about_volume
 from hasteward_galera.evidence import Evidence, ServerFacts
@@ -77,7 +77,7 @@ def _about_flow_control(cluster: ClusterRef, evidence: Evidence) -> list[Diagnos
         return []
     summary = "flow control slows down all writes; the slow member has the highest wsrep_flow_control_sent"
     details = tuple(f"{name} was paused {share:.0%} of the time" for name, share in paused.items())
-    remedy = sql_on(cluster, next(iter(paused)), "SHOW GLOBAL STATUS LIKE 'wsrep_flow%'")
+    remedy = sql_command(cluster, next(iter(paused)), "SHOW GLOBAL STATUS LIKE 'wsrep_flow%'")
     return [Diagnosis("galera-flow-control", Severity.WARNING, summary, details, remedy)]
 
 
@@ -92,5 +92,7 @@ def _about_hanging_commits(cluster: ClusterRef, evidence: Evidence, analysis: An
         for name, server in stalled.items()
     )
     first = next(iter(stalled))
-    remedy = repair_for(cluster, analysis, first) or sql_on(cluster, first, "SHOW FULL PROCESSLIST")
+    remedy = repair_command_for(cluster, analysis, first) or sql_command(
+        cluster, first, "SHOW FULL PROCESSLIST"
+    )
     return [Diagnosis("galera-commits-hang", Severity.CRITICAL, summary, details, remedy)]

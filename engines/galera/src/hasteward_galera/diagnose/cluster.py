@@ -5,14 +5,14 @@ from __future__ import annotations
 from hasteward import ClusterRef, Diagnosis, Known, Severity
 from hasteward_galera.analyse import (
     Analysis,
+    OperatorWork,
     Standing,
     Uncertainty,
-    Work,
     server_of,
     serves_without_history,
     work_of,
 )
-from hasteward_galera.diagnose.commands import patch_of, repair_of
+from hasteward_galera.diagnose.commands import patch_command, repair_command
 from hasteward_galera.diagnose.outage import next_command
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.resources import ZERO
@@ -34,7 +34,7 @@ def about_cluster(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         *_about_splits(cluster, evidence, analysis),
         *_about_zero_uuid(cluster, evidence),
         *_about_versions(cluster, evidence),
-        *retention(cluster, evidence),
+        *about_retention(cluster, evidence),
     ]
 
 
@@ -54,7 +54,9 @@ def _about_splits(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
             details.append(
                 f"Galera overwrites the data of {assessment.member} when it restarts and joins the others"
             )
-        remedy = repair_of(cluster) if analysis.outage is None else next_command(cluster, evidence, analysis)
+        remedy = (
+            repair_command(cluster) if analysis.outage is None else next_command(cluster, evidence, analysis)
+        )
         findings.append(
             Diagnosis(finding_id, Severity.CRITICAL, summary, tuple(details), remedy, question.member)
         )
@@ -73,7 +75,7 @@ def _about_zero_uuid(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]
         "a repair stops them for some minutes, and gives all of them the data of one",
         f"clients write to {evidence.cluster.primary or names[0]}",
     )
-    remedy = repair_of(cluster)
+    remedy = repair_command(cluster)
     return [Diagnosis("galera-zero-history", Severity.CRITICAL, summary, details, remedy)]
 
 
@@ -84,7 +86,7 @@ def _about_versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
         server = server_of(member)
         if server is not None:
             versions.setdefault(server.version, []).append(member.name)
-    if len(versions) <= 1 or work_of(evidence) is Work.UPDATING:
+    if len(versions) <= 1 or work_of(evidence) is OperatorWork.UPDATING:
         return []
     details = tuple(f"{', '.join(names)}: {version}" for version, names in sorted(versions.items()))
     remedy = f"kubectl get pods -n {cluster.namespace} -l app.kubernetes.io/instance={cluster.name} -o wide"
@@ -92,7 +94,7 @@ def _about_versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     return [Diagnosis("galera-mixed-versions", Severity.WARNING, summary, details, remedy)]
 
 
-def retention(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
+def about_retention(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     """Return a finding if a scale-down, which is part of the operator's recovery, would delete PVCs."""
     if not isinstance(evidence.stateful_set, Known) or not evidence.stateful_set.value.deletes_claims:
         return []
@@ -105,6 +107,6 @@ def retention(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
             severity,
             "scaling down deletes volumes, and the operator's recovery scales to 0: all data would be lost",
             ("persistentVolumeClaimRetentionPolicy.whenScaled of the StatefulSet is Delete",),
-            patch_of(cluster, retain_patch),
+            patch_command(cluster, retain_patch),
         )
     ]

@@ -13,22 +13,22 @@ from hasteward_galera.resources import CONTAINER, GATE
 RESTART_OPERATOR = "kubectl delete pod -A -l app.kubernetes.io/name=mariadb-operator"
 
 
-def triage_of(cluster: ClusterRef) -> str:
+def deep_triage_command(cluster: ClusterRef) -> str:
     """Return the command for a deep triage, which also reads the volumes of stopped members."""
     return f"hasteward triage {cluster.flags} --deep"
 
 
-def repair_of(cluster: ClusterRef) -> str:
+def repair_command(cluster: ClusterRef) -> str:
     """Return the command that repairs the cluster."""
     return f"hasteward repair {cluster.flags}"
 
 
-def patch_of(cluster: ClusterRef, merge: str) -> str:
+def patch_command(cluster: ClusterRef, merge: str) -> str:
     """Return the command that applies the JSON merge patch `merge` to the MariaDB object."""
     return f"kubectl patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
-def gate_of(cluster: ClusterRef, *, wanted: bool) -> str:
+def gate_command(cluster: ClusterRef, *, wanted: bool) -> str:
     """Return the command that sets (`wanted`) or removes the gate that keeps new pods from starting."""
     spec = {"schedulingGates": [{"name": GATE}] if wanted else None}
     merge = json.dumps({"spec": {"template": {"spec": spec}}}, separators=(",", ":"))
@@ -51,31 +51,31 @@ def redirect_primary(cluster: ClusterRef, member: str) -> str:
     return f"kubectl patch service {cluster.name}-primary -n {cluster.namespace} --type merge -p '{merge}'"
 
 
-def overwrite(cluster: ClusterRef, member: Assessment) -> str:
+def overwrite_advice(cluster: ClusterRef, member: Assessment) -> str:
     """Return the command that overwrites a member by force, preceded by the data that this gives up."""
     lost = member.branch.text if member.branch is not None else "its data"
-    command = f"{repair_of(cluster)} -i {member.ordinal} --force"
+    command = f"{repair_command(cluster)} -i {member.ordinal} --force"
     return f"overwrite {member.member}, which gives up {lost} (captured first): {command}"
 
 
-def logs_of(cluster: ClusterRef, member: str) -> str:
+def logs_command(cluster: ClusterRef, member: str) -> str:
     """Return the command that shows the log of a member's server."""
     return f"kubectl logs {member} -n {cluster.namespace} -c {CONTAINER} --tail=200"
 
 
-def watch(cluster: ClusterRef) -> str:
+def wait_command(cluster: ClusterRef) -> str:
     """Return the command that waits until the operator reports the MariaDB as Ready."""
     return f"kubectl wait mariadb {cluster.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m"
 
 
-def repair_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
+def repair_command_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
     """Return the repair command if it would fix this member without further flags, otherwise ""."""
     assessment = analysis.assessment(member)
     helps = assessment is not None and assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
-    return repair_of(cluster) if helps and analysis.authority is Authority.PROVABLE else ""
+    return repair_command(cluster) if helps and analysis.authority is Authority.PROVABLE else ""
 
 
-def sql_on(cluster: ClusterRef, member: str, statement: str) -> str:
+def sql_command(cluster: ClusterRef, member: str, statement: str) -> str:
     """Return the command that runs SQL as root on a member, with the password from its container."""
     client = shlex.quote('MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -u root -e "$0"')
     # double quotes read better around SQL strings, but a shell expands some characters in them

@@ -11,10 +11,10 @@ from dataclasses import replace
 
 from hasteward import ClusterRef, Diagnosis, Severity, TriageReport
 from hasteward_galera.analyse.events import EventFault, find_idle_events
-from hasteward_galera.diagnose.commands import sql_on
+from hasteward_galera.diagnose.commands import sql_command
 from hasteward_galera.facts.events import ScheduledEvent, ServerEvents
 from hasteward_galera.facts.formatting import counted
-from hasteward_sql.mysql.quoting import account, batches, identifier, qualified
+from hasteward_sql.mysql.facts.quoting import account, batches, identifier, qualified
 
 _EXPLANATIONS = {
     EventFault.NO_HOLDER: (
@@ -70,7 +70,7 @@ def _remedy(cluster: ClusterRef, member: str, server: ServerEvents, events: Sequ
     if server.scheduler != "ON":
         statements.append("SET GLOBAL event_scheduler=ON")
         lines.append("to outlast a restart, event_scheduler=ON also belongs in spec.myCnf of the MariaDB")
-    commands = [sql_on(cluster, member, "; ".join(batch)) for batch in batches(statements)]
+    commands = [sql_command(cluster, member, "; ".join(batch)) for batch in batches(statements)]
     return "\n".join([*lines, *commands])
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity
 from hasteward_galera.analyse import Analysis
-from hasteward_galera.analyse.release import Stake, stake_of
-from hasteward_galera.diagnose.commands import gate_of, overwrite, triage_of
+from hasteward_galera.analyse.fence_release import DataAtRisk, data_at_risk
+from hasteward_galera.diagnose.commands import deep_triage_command, gate_command, overwrite_advice
 from hasteward_galera.diagnose.outage import next_command
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.resources import GATE
@@ -19,25 +19,27 @@ def about_gate(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> l
     """
     if not evidence.gated or analysis.outage is not None:
         return []
-    if stake := stake_of(evidence, analysis.verdict):
-        remedy = way_on(cluster, evidence, analysis, stake)
+    if stake := data_at_risk(evidence, analysis.verdict):
+        remedy = next_command_behind_fence(cluster, evidence, analysis, stake)
     else:
         deletions = [
             f"kubectl delete pod {member.name} -n {cluster.namespace}"
             for member in evidence.members
             if member.gated
         ]
-        remedy = "\n".join([gate_of(cluster, wanted=False), *deletions])
+        remedy = "\n".join([gate_command(cluster, wanted=False), *deletions])
     details = (f"the StatefulSet or its pods have the scheduling gate {GATE}",)
     return [Diagnosis("galera-gated", Severity.CRITICAL, "new pods are kept from starting", details, remedy)]
 
 
-def way_on(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, stake: Stake) -> str:
+def next_command_behind_fence(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, stake: DataAtRisk
+) -> str:
     """Return the next command while a fence protects data: it captures that data, or examines it."""
     if not stake.members:
         return next_command(cluster, evidence, analysis)
     member = evidence.member(stake.members[0])
     assessment = analysis.assessment(stake.members[0])
     if member is None or assessment is None or not isinstance(member.files, Known):
-        return triage_of(cluster)
-    return overwrite(cluster, assessment)
+        return deep_triage_command(cluster)
+    return overwrite_advice(cluster, assessment)

@@ -23,15 +23,22 @@ from hasteward_galera.analyse import (
     has_no_socket,
     is_full,
     loops_in_transfer,
+    possible_writers,
     server_of,
-    unasked,
     work_of,
 )
 from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.analyse.members import FOUND_NO_PRIMARY, awaits_deep_read, with_cause
 from hasteward_galera.analyse.remedy import is_ruined
 from hasteward_galera.diagnose.availability import DESYNCED, is_slow
-from hasteward_galera.diagnose.commands import logs_of, overwrite, repair_for, repair_of, sql_on, triage_of
+from hasteward_galera.diagnose.commands import (
+    deep_triage_command,
+    logs_command,
+    overwrite_advice,
+    repair_command,
+    repair_command_for,
+    sql_command,
+)
 from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.evidence import CRASHES, Evidence, MemberEvidence, ServerFacts
 from hasteward_galera.facts.formatting import counted
@@ -73,7 +80,7 @@ def about_member(
 
 def _outage_explains(evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> bool:
     """Tell whether the cluster is known to be down, and the member has no fault beyond that."""
-    if analysis.outage is None or unasked(evidence):
+    if analysis.outage is None or possible_writers(evidence):
         return False
     return cause_of(member) in {"", FOUND_NO_PRIMARY}
 
@@ -84,14 +91,18 @@ def _remedy(cluster: ClusterRef, member: MemberEvidence, assessment: Assessment,
     if analysis.outage is not None:
         return ""  # the finding about the outage has the command for all members
     if standing is Standing.OWN or analysis.verdict.illegible:
-        return repair_of(cluster)  # it names the choices
-    if command := repair_for(cluster, analysis, member.name):
+        return repair_command(cluster)  # it names the choices
+    if command := repair_command_for(cluster, analysis, member.name):
         return command
     if awaits_deep_read(member):
         # a repair reads the files itself
-        return repair_of(cluster) if is_ruined(member) or _keeps_failing(member) else triage_of(cluster)
+        return (
+            repair_command(cluster)
+            if is_ruined(member) or _keeps_failing(member)
+            else deep_triage_command(cluster)
+        )
     if standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED} and not is_full(member):
-        return overwrite(cluster, assessment)
+        return overwrite_advice(cluster, assessment)
     return _describe_command(cluster, member)
 
 
@@ -152,14 +163,14 @@ def _about_health(
             return [Finding(finding_id, Severity.CRITICAL, summary, remedy)]
         case Health.UNDETERMINABLE if cannot_accept_writes(member):
             summary = with_cause(f"{name} accepts no connections yet", member)
-            remedy = logs_of(cluster, name) if analysis.outage is None else ""
+            remedy = logs_command(cluster, name) if analysis.outage is None else ""
             return [Finding("galera-member-unread", Severity.WARNING, summary, remedy)]
         case Health.UNDETERMINABLE:
             summary = f"the state of {name} is unknown"
             if isinstance(member.pod, Known) and server_of(member) is None and not has_no_socket(member):
                 summary += ": its container runs, but its server does not answer"
             is_in_split = analysis.authority is Authority.DIVERGED and server_of(member) is not None
-            remedy = repair_of(cluster) if is_in_split else logs_of(cluster, member.name)
+            remedy = repair_command(cluster) if is_in_split else logs_command(cluster, member.name)
             return [Finding("galera-member-unread", Severity.WARNING, summary, remedy)]
         case Health.LAGGING | Health.HEALTHY:
             return []
@@ -177,7 +188,7 @@ def _about_unsynced(cluster: ClusterRef, evidence: Evidence, name: str, server: 
     lock = "FLUSH TABLES WITH READ LOCK or BACKUP STAGE"
     if server.state == DESYNCED and len(not_joining) >= server.size:
         summary = f"{name} is desynced while no member joins: a session holds {lock}, as backups do"
-        remedy = f"let that session end, or KILL it: {sql_on(cluster, name, 'SHOW FULL PROCESSLIST')}"
+        remedy = f"let that session end, or KILL it: {sql_command(cluster, name, 'SHOW FULL PROCESSLIST')}"
         return Finding("galera-locked", Severity.WARNING, summary, remedy)
     activities = {
         DESYNCED: f"it sends a state transfer, or a session holds {lock}",
@@ -185,7 +196,7 @@ def _about_unsynced(cluster: ClusterRef, evidence: Evidence, name: str, server: 
     }
     activity = activities.get(server.state, "it receives a state transfer")
     summary = f"{name} is {server.state}: {activity}"
-    return Finding("galera-transfer", Severity.WARNING, summary, logs_of(cluster, name))
+    return Finding("galera-transfer", Severity.WARNING, summary, logs_command(cluster, name))
 
 
 def _about_server(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Finding]:
@@ -197,7 +208,7 @@ def _about_server(cluster: ClusterRef, evidence: Evidence, member: MemberEvidenc
     name = member.name
     if server.desynced:
         summary = f"{name} is desynced (wsrep_desync) and may fall behind without limit"
-        remedy = sql_on(cluster, name, "SET GLOBAL wsrep_desync=OFF")
+        remedy = sql_command(cluster, name, "SET GLOBAL wsrep_desync=OFF")
         findings.append(Finding("galera-desynced", Severity.WARNING, summary, remedy))
     elif server.primary and not server.synced:
         findings.append(_about_unsynced(cluster, evidence, name, server))
@@ -206,11 +217,13 @@ def _about_server(cluster: ClusterRef, evidence: Evidence, member: MemberEvidenc
             f"{name} cannot keep up and slows down all writes: {counted(server.queue, 'write-set')} queued,"
             f" paused by flow control {server.paused:.0%} of the time"
         )
-        remedy = sql_on(cluster, name, "SHOW GLOBAL STATUS LIKE 'wsrep_flow%'")
+        remedy = sql_command(cluster, name, "SHOW GLOBAL STATUS LIKE 'wsrep_flow%'")
         findings.append(Finding("galera-flow-control", Severity.WARNING, summary, remedy))
     if server.primary and server.synced and server.position is not None and server.view is None:
         summary = f"{name} does not show the members of its component, so a split-brain would go unnoticed"
-        findings.append(Finding("galera-view-unread", Severity.INFO, summary, logs_of(cluster, member.name)))
+        findings.append(
+            Finding("galera-view-unread", Severity.INFO, summary, logs_command(cluster, member.name))
+        )
     return findings
 
 

@@ -3,12 +3,26 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Severity
-from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
+from hasteward_galera.analyse import (
+    Analysis,
+    OperatorWork,
+    RecoveryStatus,
+    can_halt,
+    failed_recovery,
+    server_of,
+    work_of,
+)
 from hasteward_galera.analyse.components import components, servers_keep_starting
-from hasteward_galera.analyse.grace import stranded_member
-from hasteward_galera.analyse.last_stop import Proof, flagged_member, members_at_stake, stopped_last
+from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, members_at_stake, stopped_last
+from hasteward_galera.analyse.operator_activity import stranded_member
 from hasteward_galera.analyse.outage import pending_members
-from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, scale_to_zero, watch
+from hasteward_galera.diagnose.commands import (
+    gate_command,
+    patch_command,
+    repair_command,
+    scale_to_zero,
+    wait_command,
+)
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.resources import CONFIG, CONTAINER
@@ -16,9 +30,9 @@ from hasteward_galera.resources import CONFIG, CONTAINER
 _GALERA_READY = "GaleraReady"
 #: the finding, and the condition that shows it
 _WORK_FINDINGS = {
-    Work.CREATING: ("galera-creating", "GaleraConfigured"),
-    Work.RECOVERING: ("galera-operator-recovery", _GALERA_READY),
-    Work.UPDATING: ("galera-rolling-update", "Updated"),
+    OperatorWork.CREATING: ("galera-creating", "GaleraConfigured"),
+    OperatorWork.RECOVERING: ("galera-operator-recovery", _GALERA_READY),
+    OperatorWork.UPDATING: ("galera-rolling-update", "Updated"),
 }
 
 
@@ -45,27 +59,27 @@ def _repair_is_in_time(evidence: Evidence, analysis: Analysis) -> bool:
     if not evidence.cluster.latched:
         return servers_keep_starting(evidence)  # then a repair reads no volume before it suspends
     # A stuck recovery waits for minutes, unless it waits for a pod that may get its node at any moment.
-    return analysis.outage.recovery.course is Course.STUCK and not pending_members(evidence)
+    return analysis.outage.recovery.course is RecoveryStatus.STUCK and not pending_members(evidence)
 
 
 def _fence_commands(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[str]:
     """Return the commands that keep the operator's recovery from overwriting a member."""
     facts = evidence.cluster
-    commands = [] if facts.suspended else [patch_of(cluster, '{"spec":{"suspend":true}}')]
+    commands = [] if facts.suspended else [patch_command(cluster, '{"spec":{"suspend":true}}')]
     if _repair_is_in_time(evidence, analysis):
-        return [repair_of(cluster)]
+        return [repair_command(cluster)]
     if not facts.latched:
         return commands
     first = flagged_member(evidence)
-    if first is not None and components(evidence) and stopped_last(evidence, first) is Proof.MISSING:
+    if first is not None and components(evidence) and stopped_last(evidence, first) is LastStopProof.MISSING:
         # Nothing speaks against the member that serves, so it goes on serving.
         pods = " ".join(member.name for member in members_at_stake(evidence, first))
         delete = f"kubectl delete pod {pods} -n {cluster.namespace} --grace-period=1 --ignore-not-found"
-        return [*commands, gate_of(cluster, wanted=True), delete]
+        return [*commands, gate_command(cluster, wanted=True), delete]
     if can_halt(evidence):
         commands.append(scale_to_zero(cluster))
         if not facts.bootstrap_pod:  # after its Jobs it scales up again
-            commands.append(gate_of(cluster, wanted=True))
+            commands.append(gate_command(cluster, wanted=True))
     return commands
 
 
@@ -77,13 +91,13 @@ def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) 
         summary = "the operator needs no help; repair watches, and takes over if it gets stuck"
         details = (analysis.recovering,)
         findings = [
-            Diagnosis("galera-operator-recovery", Severity.WARNING, summary, details, repair_of(cluster))
+            Diagnosis("galera-operator-recovery", Severity.WARNING, summary, details, repair_command(cluster))
         ]
     elif stranded := stranded_member(evidence):
         summary = f"the operator's recovery is stuck: its next attempt would make {stranded} a second cluster"
         details = (f"{stranded} was restarted with 1-bootstrap.cnf after others had joined it",)
         findings = [
-            Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, details, repair_of(cluster))
+            Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, details, repair_command(cluster))
         ]
     elif not analysis.hazard:
         findings = (
@@ -92,13 +106,13 @@ def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) 
     return [*findings, *_about_leftovers(cluster, evidence, analysis)]
 
 
-def _about_work(cluster: ClusterRef, evidence: Evidence, work: Work) -> Diagnosis:
+def _about_work(cluster: ClusterRef, evidence: Evidence, work: OperatorWork) -> Diagnosis:
     """Return the informational finding that the operator is creating, recovering or updating the cluster."""
     finding_id, condition_name = _WORK_FINDINGS[work]
     condition = evidence.cluster.conditions.get(condition_name)
     status = "missing" if condition is None else f"{condition.status} ({condition.message})"
     details = (f"condition {condition_name} is {status}",)
-    remedy = await_recovery(cluster, evidence) if work is Work.RECOVERING else watch(cluster)
+    remedy = await_recovery(cluster, evidence) if work is OperatorWork.RECOVERING else wait_command(cluster)
     return Diagnosis(finding_id, Severity.INFO, work.value, details, remedy)
 
 
@@ -113,13 +127,17 @@ def _about_recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis)
             "every member is healthy, but GaleraReady is False: once resumed, the operator stops all members"
             " at once (mariadb-operator#1863)"
         )
-        return [Diagnosis("galera-latch-hazard", Severity.CRITICAL, summary, details, repair_of(cluster))]
+        return [
+            Diagnosis("galera-latch-hazard", Severity.CRITICAL, summary, details, repair_command(cluster))
+        ]
     if analysis.well:
         summary = (
             "every member is healthy, but the operator is stuck in a recovery that stops all members again"
         )
         return [
-            Diagnosis("galera-operator-deadlock", Severity.CRITICAL, summary, details, repair_of(cluster))
+            Diagnosis(
+                "galera-operator-deadlock", Severity.CRITICAL, summary, details, repair_command(cluster)
+            )
         ]
     return _about_recovery_progress(cluster, evidence, analysis, details)
 
@@ -130,11 +148,11 @@ def _about_recovery_progress(
     """Report the operator's recovery of an unhealthy cluster as unsafe, stuck, pending or running."""
     facts = evidence.cluster
     recovery = analysis.outage.recovery if analysis.outage is not None else None
-    if recovery is not None and recovery.course is Course.UNSAFE:
+    if recovery is not None and recovery.course is RecoveryStatus.UNSAFE:
         summary = f"the operator's recovery would lose data: {recovery.reason}"
         remedy = next_command(cluster, evidence, analysis)
         return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, details, remedy)]
-    if failed_recovery(facts) or (recovery is not None and recovery.course is Course.STUCK):
+    if failed_recovery(facts) or (recovery is not None and recovery.course is RecoveryStatus.STUCK):
         summary = "the operator's recovery is stuck"
         if recovery and recovery.reason:
             summary += f": {recovery.reason}"
@@ -144,7 +162,7 @@ def _about_recovery_progress(
         # It may bootstrap from an outdated member, so the latest data must be identified first.
         summary = "once resumed, the operator recovers the cluster and stops all members for it"
         remedy = next_command(cluster, evidence, analysis)
-    elif recovery is not None and recovery.course is Course.UNPROVEN:
+    elif recovery is not None and recovery.course is RecoveryStatus.UNPROVEN:
         summary = f"the operator has begun a recovery, but {recovery.reason}"
         remedy = next_command(cluster, evidence, analysis)
     else:
@@ -183,12 +201,12 @@ def _about_leftovers(cluster: ClusterRef, evidence: Evidence, analysis: Analysis
         details = (f"spec.galera.recovery.forceClusterBootstrapInPod is {facts.forced_pod}",)
         findings.append(
             Diagnosis(
-                "galera-forced-left", Severity.WARNING, summary, details, patch_of(cluster, unset_patch)
+                "galera-forced-left", Severity.WARNING, summary, details, patch_command(cluster, unset_patch)
             )
         )
     if facts.suspended and not facts.latched:
         summary = "the MariaDB is suspended: the operator does not fail over or restart anything"
-        remedy = patch_of(cluster, '{"spec":{"suspend":false}}')
+        remedy = patch_command(cluster, '{"spec":{"suspend":false}}')
         if analysis.outage is not None and facts.replicas:
             summary = (
                 "the MariaDB is suspended; repair it first: a resumed operator does not compare histories"
@@ -227,6 +245,6 @@ def _about_bootstrap_file(cluster: ClusterRef, member: MemberEvidence) -> Diagno
             f"{name} does not start: 1-bootstrap.cnf makes it bootstrap a new cluster (mariadb-operator#1626)"
         )
         # without the file it would join and lose any data that only it has; a repair checks that first
-        remedy = repair_of(cluster)
+        remedy = repair_command(cluster)
     details = (f"1-bootstrap.cnf is in the configuration of {name}, but no recovery is running",)
     return Diagnosis("galera-stale-bootstrap", level, summary, details, remedy, name)

@@ -12,21 +12,27 @@ from hasteward import (
 )
 from hasteward_galera.analyse import (
     Analysis,
-    Choice,
-    Course,
+    BootstrapChoice,
     NoChoice,
+    OperatorWork,
+    RecoveryStatus,
     Standing,
-    Work,
     cannot_accept_writes,
     server_of,
     work_of,
 )
 from hasteward_galera.analyse.components import may_run
-from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, watch
+from hasteward_galera.diagnose.commands import (
+    logs_command,
+    patch_command,
+    repair_command,
+    sql_command,
+    wait_command,
+)
 from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
-from hasteward_sql.mysql.client import release
+from hasteward_sql.mysql.collect.client import release
 
 #: from this version on, each provider option has a variable, and the old form is rejected
 _OWN_VARIABLES = (11, 8)
@@ -35,12 +41,12 @@ _OWN_VARIABLES = (11, 8)
 def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """Return the finding that explains why a cluster without a Primary component serves no clients."""
     outage = analysis.outage
-    if outage is None or work_of(evidence) is Work.CREATING:
+    if outage is None or work_of(evidence) is OperatorWork.CREATING:
         return []
     running = {member.name: member for member in evidence.members if may_run(member)}
     if not evidence.cluster.replicas and not running:
         summary = "the cluster is scaled to zero on purpose"
-        remedy = patch_of(cluster, f'{{"spec":{{"replicas":{len(evidence.members)}}}}}')
+        remedy = patch_command(cluster, f'{{"spec":{{"replicas":{len(evidence.members)}}}}}')
         return [Diagnosis("galera-scaled-to-zero", Severity.INFO, summary, ("spec.replicas: 0",), remedy)]
     details: tuple[str, ...] = (outage.start.reason,)
     remedy = next_command(cluster, evidence, analysis)
@@ -56,7 +62,7 @@ def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
         summary = "servers wait for a Primary component: nobody can log in until there is one"
         return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, details, remedy)]
     summary = "servers run but none answered: it is unknown whether the cluster works"
-    remedy = logs_of(cluster, next(iter(running)))
+    remedy = logs_command(cluster, next(iter(running)))
     explained_by_login = all(map(refuses_login, running.values()))
     return (
         []
@@ -69,30 +75,34 @@ def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     """Return the command that brings the cluster back, or finds out what prevents that."""
     outage = analysis.outage
     if outage is None:
-        return repair_of(cluster)
-    if outage.recovery.course is Course.UNDER_WAY:
+        return repair_command(cluster)
+    if outage.recovery.course is RecoveryStatus.UNDER_WAY:
         return await_recovery(cluster, evidence)
     if outage.partitioned:
-        return logs_of(cluster, evidence.members[0].name)
-    if isinstance(outage.start, Choice) and all(server_of(member) for member in evidence.members):
+        return logs_command(cluster, evidence.members[0].name)
+    if isinstance(outage.start, BootstrapChoice) and all(server_of(member) for member in evidence.members):
         return _online_bootstrap_command(cluster, evidence, outage.start.member)
     return _repair_advice(cluster, evidence, analysis, outage.start)
 
 
 def await_recovery(cluster: ClusterRef, evidence: Evidence) -> str:
     """Return the command that waits for the operator. A repair also notices if its recovery gets stuck."""
-    return watch(cluster) if evidence.cluster.creating else repair_of(cluster)
+    return wait_command(cluster) if evidence.cluster.creating else repair_command(cluster)
 
 
 def _repair_advice(
-    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: Choice | NoChoice
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: BootstrapChoice | NoChoice
 ) -> str:
     """Return the repair command for an outage, with --promote --force if some data must be given up.
 
     If a volume could not be read and a repair could not read it either, return the command to inspect it.
     """
-    repair = repair_of(cluster)
-    if isinstance(start, Choice) or analysis.authority is Authority.DIVERGED or analysis.verdict.illegible:
+    repair = repair_command(cluster)
+    if (
+        isinstance(start, BootstrapChoice)
+        or analysis.authority is Authority.DIVERGED
+        or analysis.verdict.illegible
+    ):
         return repair  # where a person must decide, it names the choices
     if analysis.authority is Authority.PROVABLE:
         standings = analysis.verdict.standings
@@ -128,4 +138,4 @@ def _online_bootstrap_command(cluster: ClusterRef, evidence: Evidence, member: s
     server = server_of(evidence.member(member))
     has_variable = server is not None and release(server.version) >= _OWN_VARIABLES
     option = "wsrep_provider_pc_bootstrap=ON" if has_variable else "wsrep_provider_options='pc.bootstrap=YES'"
-    return sql_on(cluster, member, f"SET GLOBAL {option}")
+    return sql_command(cluster, member, f"SET GLOBAL {option}")

@@ -10,8 +10,8 @@ import json
 from collections.abc import Iterator, Mapping
 
 from hasteward import ClusterRef, Known
-from hasteward_galera.analyse.replicas import compared, errant
-from hasteward_galera.diagnose.commands import patch_of, sql_on, watch
+from hasteward_galera.analyse.replicas import compare_with_primary, errant_members
+from hasteward_galera.diagnose.commands import patch_command, sql_command, wait_command
 from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence, ReplicationMember
 
 #: the operator has no switch for one replica; asking for a binary log that does not exist causes error 1236
@@ -25,7 +25,7 @@ def rebuild(cluster: ClusterRef, evidence: ReplicationEvidence, member: str) -> 
     its replica recovery and back these replicas up.
     """
     facts = evidence.cluster
-    diverged = [other for other in evidence.members if other.name in errant(evidence)]
+    diverged = [other for other in evidence.members if other.name in errant_members(evidence)]
     to_rebuild = [
         other for other in evidence.members if other.name == member or (other in diverged and other.channel)
     ]
@@ -42,7 +42,7 @@ def rebuild(cluster: ClusterRef, evidence: ReplicationEvidence, member: str) -> 
     lines += _backup_steps(cluster, evidence, diverged)
     for name in running:
         lines.append(f"give up the data of {name}, by stopping it with error 1236 so that it is rebuilt")
-        lines.append(sql_on(cluster, name, _CAUSE_ERROR_1236))
+        lines.append(sql_command(cluster, name, _CAUSE_ERROR_1236))
     if ready:
         pods = f"pod {' '.join(ready)} -n {cluster.namespace}"
         lines.append(f"kubectl wait {pods} --for=condition=Ready=false --timeout=5m")
@@ -59,7 +59,7 @@ def _backup_steps(
         if member in diverged:
             yield f"save what only {member.name} has: hasteward backup {cluster.flags} -i {member.ordinal}"
             continue
-        gtids = compared(evidence, member)
+        gtids = compare_with_primary(evidence, member)
         if gtids is None or gtids.unknown:
             save = f"while it runs, a backup with -i {member.ordinal} saves its data"
             yield f"{member.name} may have transactions that the primary lacks; {save}"
@@ -69,8 +69,12 @@ def _backup_steps(
 
 def await_operator(cluster: ClusterRef, facts: ClusterFacts) -> str:
     """Return the step that waits for the operator, or resumes it if the MariaDB is suspended."""
-    resume = patch_of(cluster, _compact_json({"spec": {"suspend": False}}))
-    return f"resume the operator: {resume}" if facts.suspended else f"wait for the operator: {watch(cluster)}"
+    resume = patch_command(cluster, _compact_json({"spec": {"suspend": False}}))
+    return (
+        f"resume the operator: {resume}"
+        if facts.suspended
+        else f"wait for the operator: {wait_command(cluster)}"
+    )
 
 
 def _enable_recovery_steps(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
@@ -99,7 +103,7 @@ def _enable_recovery_steps(cluster: ClusterRef, facts: ClusterFacts) -> list[str
 
 def _replica_patch_command(cluster: ClusterRef, replica: Mapping[str, object]) -> str:
     """Return the command that merges `replica` into ``spec.replication.replica`` of the MariaDB."""
-    return patch_of(cluster, _compact_json({"spec": {"replication": {"replica": replica}}}))
+    return patch_command(cluster, _compact_json({"spec": {"replication": {"replica": replica}}}))
 
 
 def _compact_json(body: Mapping[str, object]) -> str:

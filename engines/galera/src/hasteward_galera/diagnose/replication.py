@@ -17,10 +17,17 @@ from hasteward import (
     TriageReport,
     why_not,
 )
-from hasteward_galera.analyse.replicas import Fault, State, compared, errant, judge, state_of
-from hasteward_galera.analyse.replication import operator_work, primary_doubt
+from hasteward_galera.analyse.replicas import (
+    ReplicaFault,
+    ReplicaState,
+    compare_with_primary,
+    errant_members,
+    judge,
+    state_of,
+)
+from hasteward_galera.analyse.replication_primary import operator_work, primary_doubt
 from hasteward_galera.analyse.space import is_almost_full, is_exhausted
-from hasteward_galera.diagnose.commands import logs_of, sql_on
+from hasteward_galera.diagnose.commands import logs_command, sql_command
 from hasteward_galera.diagnose.login import about_login, refuses_login
 from hasteward_galera.diagnose.rebuild import await_operator, rebuild
 from hasteward_galera.evidence import ReplicationEvidence, ReplicationMember
@@ -39,13 +46,13 @@ _GTID_LIMITS_NOTE = Diagnosis(
     "",
 )
 _FINDINGS = {
-    Fault.DOWN: ("replication-member-down", Severity.CRITICAL),
-    Fault.UNREAD: ("replication-member-unread", Severity.WARNING),
-    Fault.DETACHED: ("replication-no-source", Severity.CRITICAL),
-    Fault.OTHER_SOURCE: ("replication-other-source", Severity.CRITICAL),
-    Fault.STOPPED: ("replication-stopped", Severity.CRITICAL),
-    Fault.CONNECTING: ("replication-disconnected", Severity.CRITICAL),
-    Fault.LAGGING: ("replication-lag", Severity.WARNING),
+    ReplicaFault.DOWN: ("replication-member-down", Severity.CRITICAL),
+    ReplicaFault.UNREAD: ("replication-member-unread", Severity.WARNING),
+    ReplicaFault.DETACHED: ("replication-no-source", Severity.CRITICAL),
+    ReplicaFault.OTHER_SOURCE: ("replication-other-source", Severity.CRITICAL),
+    ReplicaFault.STOPPED: ("replication-stopped", Severity.CRITICAL),
+    ReplicaFault.CONNECTING: ("replication-disconnected", Severity.CRITICAL),
+    ReplicaFault.LAGGING: ("replication-lag", Severity.WARNING),
 }
 
 
@@ -81,7 +88,7 @@ def replication_report(cluster: ClusterRef, evidence: ReplicationEvidence) -> Tr
 def _assessment(evidence: ReplicationEvidence, member: ReplicationMember) -> Assessment:
     """Assess one member for the report: its health, its GTIDs, and what overwriting it would lose."""
     state = state_of(evidence, member)
-    gtids = compared(evidence, member)
+    gtids = compare_with_primary(evidence, member)
     lines = [f"it {state.text}"]
     missing = []
     branch = None
@@ -165,7 +172,7 @@ def _about_gtids(
 ) -> Iterator[Diagnosis]:
     """Yield a finding if the member has errant transactions, which the primary lacks."""
     name = member.name
-    last = errant(evidence).get(name)
+    last = errant_members(evidence).get(name)
     if not last:
         return
     if member.channel:
@@ -206,7 +213,7 @@ def _about_state(
 
 
 def _remedy(
-    cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember, state: State
+    cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember, state: ReplicaState
 ) -> str:
     """Return the commands that fix the member's replication fault, or else inspect it.
 
@@ -216,14 +223,14 @@ def _remedy(
     name = member.name
     if primary_doubt(evidence):
         return _inspect_command(cluster, member)
-    if needs_rebuild(state.errors) or state.fault is Fault.OTHER_SOURCE:
-        return "" if name in errant(evidence) else rebuild(cluster, evidence, name)
+    if needs_rebuild(state.errors) or state.fault is ReplicaFault.OTHER_SOURCE:
+        return "" if name in errant_members(evidence) else rebuild(cluster, evidence, name)
     match state.fault:
-        case Fault.STOPPED if member.channel:
-            return sql_on(cluster, name, "START SLAVE")
-        case Fault.LAGGING:
-            return sql_on(cluster, name, "SHOW FULL PROCESSLIST")
-        case Fault.DETACHED:
+        case ReplicaFault.STOPPED if member.channel:
+            return sql_command(cluster, name, "START SLAVE")
+        case ReplicaFault.LAGGING:
+            return sql_command(cluster, name, "SHOW FULL PROCESSLIST")
+        case ReplicaFault.DETACHED:
             return await_operator(cluster, evidence.cluster)
         case _:
             return _inspect_command(cluster, member)
@@ -236,7 +243,7 @@ def _inspect_command(cluster: ClusterRef, member: ReplicationMember) -> str:
     if isinstance(member.pod, Absent):
         return _describe_command(cluster, "statefulset")
     started = isinstance(member.pod, Known) and (member.pod.value.running or member.pod.value.restarts)
-    return logs_of(cluster, member.name) if started else _describe_command(cluster, "pod", member.name)
+    return logs_command(cluster, member.name) if started else _describe_command(cluster, "pod", member.name)
 
 
 def _about_read_only(
@@ -253,9 +260,9 @@ def _about_read_only(
     severity = Severity.WARNING if operator_work(facts) else Severity.CRITICAL
     if name != facts.primary and not member.server.value.read_only:
         summary = f"{name} is not the primary, but accepts writes"
-        remedy = sql_on(cluster, name, "SET GLOBAL read_only=ON")
+        remedy = sql_command(cluster, name, "SET GLOBAL read_only=ON")
         yield Diagnosis("replication-writable", severity, summary, ("read_only is OFF",), remedy, name)
     if name == facts.primary and member.server.value.read_only and not facts.read_only:
         summary = f"the primary {name} is read-only"
-        remedy = sql_on(cluster, name, "SET GLOBAL read_only=OFF")
+        remedy = sql_command(cluster, name, "SET GLOBAL read_only=OFF")
         yield Diagnosis("replication-read-only", severity, summary, ("read_only is ON",), remedy, name)

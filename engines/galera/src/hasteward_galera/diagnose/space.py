@@ -5,8 +5,14 @@ from __future__ import annotations
 from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity, Unread
 from hasteward_galera.analyse import Analysis, Standing, is_almost_full, is_full, server_of, would_fit
 from hasteward_galera.analyse.components import is_serving
-from hasteward_galera.analyse.space import is_short
-from hasteward_galera.diagnose.commands import overwrite, patch_of, repair_for, repair_of, triage_of
+from hasteward_galera.analyse.space import is_low_on_space
+from hasteward_galera.diagnose.commands import (
+    deep_triage_command,
+    overwrite_advice,
+    patch_command,
+    repair_command,
+    repair_command_for,
+)
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import human, size_of
 from hasteward_galera.resources import claim_of, config_claim_of
@@ -24,7 +30,7 @@ def about_volume(
         detail = "it is read-only for the server's user"
         remedy = f"kubectl describe pod {name} -n {cluster.namespace}"
         return [Diagnosis("galera-disk-read-only", Severity.CRITICAL, summary, (detail,), remedy, name)]
-    if not is_short(member):
+    if not is_low_on_space(member):
         return []
     finding_id = "galera-disk-full"
     detail = "its log ends with the error of a full disk"
@@ -34,7 +40,7 @@ def about_volume(
         detail += ", but no inode" if volume.no_inodes else ""
     severity = Severity.WARNING
     summary = f"the volume of {name} is almost full"
-    remedy = more_space(cluster, evidence, analysis, member)
+    remedy = space_advice(cluster, evidence, analysis, member)
     if is_full(member):
         severity = Severity.CRITICAL
         summary = f"the volume of {name} is full"
@@ -43,7 +49,7 @@ def about_volume(
         if volume is None:
             summary = f"the server of {name} has run out of space"
         if _is_unmeasured(evidence, member):
-            remedy = f"measure its volume and the data first: {triage_of(cluster)}"
+            remedy = f"measure its volume and the data first: {deep_triage_command(cluster)}"
         remedy = _reseed_command(cluster, evidence, analysis, member) or remedy
     return [Diagnosis(finding_id, severity, summary, (detail,), remedy, name)]
 
@@ -67,15 +73,15 @@ def _reseed_command(
         return ""
     unread = isinstance(member.files, Unread) and BY_HELPER in member.files.reason
     if unread and any(would_fit(member, donor) for donor in _serving_peers(evidence, member)):
-        return repair_of(cluster)
-    return repair_for(cluster, analysis, member.name)
+        return repair_command(cluster)
+    return repair_command_for(cluster, analysis, member.name)
 
 
 def _serving_peers(evidence: Evidence, member: MemberEvidence) -> list[MemberEvidence]:
     return [peer for peer in evidence.members if peer is not member and is_serving(peer)]
 
 
-def more_space(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence) -> str:
+def space_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence) -> str:
     """Return advice on giving the member more space: expand its PVC, or replace it if it cannot grow."""
     describe = f"kubectl describe pvc {claim_of(member.name)} -n {cluster.namespace}"
     if not isinstance(member.claim, Known) or not _larger_size(evidence):
@@ -104,7 +110,7 @@ def _enlarge_command(cluster: ClusterRef, evidence: Evidence, member: str, claim
     """
     facts = evidence.cluster
     if claim.grows and facts.would_switch:  # the operator resizes only when it is otherwise idle
-        return patch_of(cluster, f'{{"spec":{{"storage":{{"size":"{_larger_size(evidence)}"}}}}}}')
+        return patch_command(cluster, f'{{"spec":{{"storage":{{"size":"{_larger_size(evidence)}"}}}}}}')
     size = doubled(max(claim.requested, claim.capacity, facts.storage, key=size_of)) or _larger_size(evidence)
     change = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
     return f"kubectl patch pvc {claim_of(member)} -n {cluster.namespace} --type merge -p '{change}'"
@@ -135,11 +141,13 @@ def _replacement_advice(
     new_size = evidence.stateful_set.value.storage if isinstance(evidence.stateful_set, Known) else ""
     if not isinstance(member.claim, Known) or size_of(new_size) <= size_of(member.claim.value.capacity):
         change = f'{{"spec":{{"storage":{{"size":"{_larger_size(evidence)}","resizeInUseVolumes":false}}}}}}'
-        return f"let new claims be larger, and triage again: {patch_of(cluster, change)}"
-    next_in_turn = next(other for other in _replacement_order(evidence) if other is member or is_short(other))
+        return f"let new claims be larger, and triage again: {patch_command(cluster, change)}"
+    next_in_turn = next(
+        other for other in _replacement_order(evidence) if other is member or is_low_on_space(other)
+    )
     is_still_needed = server_of(member) is not None and len(serving) < len(evidence.members) - 1
     if next_in_turn is not member or is_still_needed:
-        return f"replace it once the others are Synced on larger ones: {triage_of(cluster)}"
+        return f"replace it once the others are Synced on larger ones: {deep_triage_command(cluster)}"
     return _pvc_deletion_advice(cluster, evidence, analysis, member, new_size)
 
 
@@ -163,8 +171,8 @@ def _pvc_deletion_advice(
         command = f"kubectl delete pvc {claims} {where} --wait=false && kubectl delete pod {name} {where}"
         return f"replace it by one of {new_size}, for the others have all its data: {command}"
     if assessment is None or not isinstance(member.files, Known):
-        return f"find out whether it has data of its own: {triage_of(cluster)}"
-    return f"first {overwrite(cluster, assessment)}"
+        return f"find out whether it has data of its own: {deep_triage_command(cluster)}"
+    return f"first {overwrite_advice(cluster, assessment)}"
 
 
 def _replacement_order(evidence: Evidence) -> list[MemberEvidence]:

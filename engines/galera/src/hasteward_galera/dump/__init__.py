@@ -26,13 +26,13 @@ from hasteward_galera.analyse import analyse
 from hasteward_galera.collect import collect, read_cluster, read_server
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_member, on_primary, other_members
-from hasteward_galera.dump.choose import Chosen, choose_member
+from hasteward_galera.dump.member_choice import ChosenMember, choose_member
 from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.events import read_events
-from hasteward_sql.mysql.manifest import may_have_events
-from hasteward_sql.mysql.sequences import read_next_values
+from hasteward_sql.mysql.facts.manifest import may_have_events
+from hasteward_sql.mysql.restore.load.sequences import read_next_values
+from hasteward_sql.mysql.restore.programs.events import read_events
 
 #: a server's error for any query while it is outside the Primary component
 _NOT_READY = "WSREP has not yet prepared node"
@@ -128,7 +128,7 @@ def _add_cluster_wide_state(
 
 
 def _read_state_after_dump(
-    context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str
+    context: EngineContext, cluster: ClusterRef, chosen: ChosenMember, root_password: str
 ) -> ServerFacts:
     """Read the server's state after the dump. Raise SourceLost unless it has stayed in its component."""
     server = read_server(context, cluster, chosen.member, root_password)

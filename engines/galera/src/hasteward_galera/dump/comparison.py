@@ -19,7 +19,7 @@ from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary
 from hasteward_galera.dump import dump
-from hasteward_galera.dump.choose import choose_member
+from hasteward_galera.dump.member_choice import choose_member
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
 from hasteward_sql.mysql.comparison.compare import compare_backups, compare_with_server

@@ -33,7 +33,7 @@ def config_folder(facts: ClusterFacts) -> str:
     return f"{MOUNT}/{SHARED_CONFIG}" if facts.shared_volume else CONFIG_MOUNT
 
 
-def volumes(facts: ClusterFacts, member: str) -> tuple[Mount, ...]:
+def writable_mounts(facts: ClusterFacts, member: str) -> tuple[Mount, ...]:
     """Return writable mounts of a member's data PVC and, if it is separate, its configuration PVC."""
     data = Mount(claim_of(member), MOUNT, read_only=False)
     if facts.shared_volume:
@@ -73,17 +73,19 @@ def helper_on(
     )
 
 
-def reader(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence, run: str) -> Helper:
+def reader_pod(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence, run: str) -> Helper:
     """Describe the helper pod that reads a member's files, with a scratch volume to recover its position."""
     mounts = (Mount(claim_of(member.name), MOUNT),)
     name = f"hasteward-{member.name}-{run}"
     return helper_on(cluster, facts, member, mounts, name=name, scratch=(RECOVERY_SCRATCH,))
 
 
-def writer(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence, run: str, **more: Any) -> Helper:
+def writer_pod(
+    cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence, run: str, **more: Any
+) -> Helper:
     """Describe the helper pod that changes a member's files. `more` are further fields of `Helper`."""
     name = f"hasteward-heal-{member.name}-{run}"
-    return helper_on(cluster, facts, member, volumes(facts, member.name), name=name, **more)
+    return helper_on(cluster, facts, member, writable_mounts(facts, member.name), name=name, **more)
 
 
 def as_argument(cluster: ClusterRef, helper: Helper, run: str) -> str:

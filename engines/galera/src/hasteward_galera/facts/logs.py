@@ -50,7 +50,7 @@ def refused_to_bootstrap(log: str) -> bool:
     return "It may not be safe to bootstrap the cluster from this node" in log
 
 
-def found_nobody(log: str) -> bool:
+def found_no_primary_component(log: str) -> bool:
     """Return whether the server gave up waiting for a Primary component."""
     return "failed to reach primary view" in log
 

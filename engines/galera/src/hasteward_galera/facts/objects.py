@@ -277,7 +277,7 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
     )
 
 
-def mounts(body: Mapping[str, Any]) -> frozenset[str]:
+def pvcs_in_use(body: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of the PVCs that a pod uses; none if it has ended or waits at the scheduling gate."""
     spec = mapping(body.get("spec"))
     if mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"} or is_gated(spec):
@@ -304,7 +304,7 @@ def parse_claim(body: Mapping[str, Any], member: str, pods: Iterable[Mapping[str
     users = [
         pod
         for pod in pods
-        if name_of(pod) != member and name in mounts(pod) and not _is_read_only_helper(pod)
+        if name_of(pod) != member and name in pvcs_in_use(pod) and not _is_read_only_helper(pod)
     ]
     conditions = status.get("conditions") or ()
     return ClaimFacts(
@@ -322,12 +322,12 @@ def parse_claim(body: Mapping[str, Any], member: str, pods: Iterable[Mapping[str
 def _find_recovery_job(member: str, pods: Iterable[Mapping[str, Any]]) -> RecoveryJob | None:
     """Return the first of `pods` that belongs to the operator's recovery Job for `member`, or None."""
     for pod in pods:
-        if recovers(pod) == member:
+        if recovery_job_member(pod) == member:
             return RecoveryJob(name_of(pod), parse_pod(pod))
     return None
 
 
-def recovers(pod: Mapping[str, Any]) -> str:
+def recovery_job_member(pod: Mapping[str, Any]) -> str:
     """Return the member for which the operator's recovery Job runs this pod, or "" for any other pod."""
     job = str(mapping(pod["metadata"].get("labels")).get("job-name") or "")
     return job.removesuffix("-recovery") if job.endswith("-recovery") else ""

@@ -1,7 +1,7 @@
 """Scripts for a member's container or a helper pod. POSIX sh, for dash and busybox.
 
-Each prints its answer in parts (`hasteward.kit.answers`). None writes files outside the scratch volume of a
-helper pod.
+Each prints its answer in parts (`hasteward.kit.processes.answers`). None writes files outside the scratch
+volume of a helper pod.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ set -eu
 """
 
 
-def kept_as(run: str) -> str:
+def old_file_suffix(run: str) -> str:
     """Return the suffix under which the run with this id keeps the files that it replaces."""
     return f".hasteward-{run}"
 
@@ -71,7 +71,7 @@ def prepare_argv(data: str, config: str, run: str, at: Position | None, *, first
     `at` is the position to write to ``grastate.dat``. With None, the member gets a full state transfer.
     """
     bootstrap_config = _BOOTSTRAP_CONFIG if first else ""
-    return script(PREPARE, data, config, kept_as(run), grastate(at, safe=first), bootstrap_config)
+    return script(PREPARE, data, config, old_file_suffix(run), grastate(at, safe=first), bootstrap_config)
 
 
 def grastate(at: Position | None, *, safe: bool) -> str:
@@ -86,9 +86,9 @@ def restore_argv(data: str, config: str, run: str) -> list[str]:
 
     If a server has run since, the old files no longer describe its data and are deleted instead.
     """
-    return script(RESTORE, data, config, kept_as(run))
+    return script(RESTORE, data, config, old_file_suffix(run))
 
 
 def settle_argv(data: str, config: str, run: str) -> list[str]:
     """Return the command that removes ``1-bootstrap.cnf`` and the old files that were kept for an undo."""
-    return script(SETTLE, data, config, kept_as(run))
+    return script(SETTLE, data, config, old_file_suffix(run))

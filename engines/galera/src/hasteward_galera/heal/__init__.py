@@ -6,15 +6,22 @@ Each step checks the current state before it destroys anything, and can be repea
 from __future__ import annotations
 
 from hasteward import Captures, ClusterRef, Direction, EngineContext, HealRequest, StepHandler, walk
+from hasteward_galera.heal.bootstrap import start_handlers
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.data import Capture, Clear, HelperPod, JoinOnly, Recover, SavePosition
+from hasteward_galera.heal.isolation import Orphan, Stop, Suspend, SwitchPrimary, Unlatch
 from hasteward_galera.heal.joining import Rejoin, Restart, Tidy
-from hasteward_galera.heal.latch import Latch
-from hasteward_galera.heal.rollback import Guarded, Rollback
-from hasteward_galera.heal.start import start_handlers
-from hasteward_galera.heal.switches import Orphan, Stop, Suspend, SwitchPrimary, Unlatch
+from hasteward_galera.heal.rollback import GuardedStep, Rollback
+from hasteward_galera.heal.transfer_protection import Latch
 from hasteward_galera.heal.unpause import can_unpause, unpause
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.heal.volume_steps import (
+    CaptureMember,
+    ClearDatadir,
+    HelperPod,
+    JoinOnly,
+    RecheckPosition,
+    SavePosition,
+)
+from hasteward_galera.plan.kinds import StepKind
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
@@ -26,7 +33,7 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     client = ClusterClient(cluster)
     record = order.journal.record
     is_cluster_wide = any(
-        entry.act.kind in {Kind.STOP_ALL, Kind.UNFORCE, Kind.SETTLE} for entry in record.entries
+        entry.act.kind in {StepKind.STOP_ALL, StepKind.UNFORCE, StepKind.SETTLE} for entry in record.entries
     )
     if is_cluster_wide:
         by_kind = start_handlers(client, order.captures)
@@ -37,27 +44,27 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         return
     if order.direction is Direction.BACK:
         rollback = Rollback(client, order)
-        by_kind = {kind: Guarded(handler, rollback) for kind, handler in by_kind.items()}
+        by_kind = {kind: GuardedStep(handler, rollback) for kind, handler in by_kind.items()}
     walk(context, order, {kind.value: handler for kind, handler in by_kind.items()})
 
 
-def handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
+def handlers(client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:
     """Return the handler for each kind of step in the repair of one member."""
     return {
-        Kind.STOP: Stop(client),
-        Kind.HOLD: Stop(client),
-        Kind.HELPER: HelperPod(client),
-        Kind.SUSPEND: Suspend(client),
-        Kind.ORPHAN: Orphan(client),
-        Kind.SWITCH_PRIMARY: SwitchPrimary(client),
-        Kind.RECOVER: Recover(client),
-        Kind.CAPTURE: Capture(client, captures),
-        Kind.CLEAR: Clear(client),
-        Kind.SAVE_POSITION: SavePosition(client),
-        Kind.JOIN_ONLY: JoinOnly(client),
-        Kind.LATCH: Latch(client),
-        Kind.UNLATCH: Unlatch(client),
-        Kind.RESTART: Restart(client),
-        Kind.REJOIN: Rejoin(client),
-        Kind.TIDY: Tidy(client),
+        StepKind.STOP: Stop(client),
+        StepKind.HOLD: Stop(client),
+        StepKind.HELPER: HelperPod(client),
+        StepKind.SUSPEND: Suspend(client),
+        StepKind.ORPHAN: Orphan(client),
+        StepKind.SWITCH_PRIMARY: SwitchPrimary(client),
+        StepKind.RECOVER: RecheckPosition(client),
+        StepKind.CAPTURE: CaptureMember(client, captures),
+        StepKind.CLEAR: ClearDatadir(client),
+        StepKind.SAVE_POSITION: SavePosition(client),
+        StepKind.JOIN_ONLY: JoinOnly(client),
+        StepKind.LATCH: Latch(client),
+        StepKind.UNLATCH: Unlatch(client),
+        StepKind.RESTART: Restart(client),
+        StepKind.REJOIN: Rejoin(client),
+        StepKind.TIDY: Tidy(client),
     }

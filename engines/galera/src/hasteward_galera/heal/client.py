@@ -27,8 +27,8 @@ from hasteward import (
     is_helper,
 )
 from hasteward_galera.diagnose.commands import RESTART_OPERATOR
-from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of, recovers
-from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
+from hasteward_galera.facts.objects import is_gated, mapping, name_of, pvcs_in_use, recovery_job_member
+from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, SUSPENDED_BY
 
 _STATUS = Resource(MARIADBS.group, MARIADBS.version, f"{MARIADBS.plural}/status")
@@ -151,9 +151,7 @@ class ClusterClient:
                 advise_at = math.inf
             return why
 
-        why = wait_until_nothing(
-            context, busy, context.tuning.heal_seconds, what="the operator is not idle yet"
-        )
+        why = poll_until_done(context, busy, context.tuning.heal_seconds, what="the operator is not idle yet")
         if why and suspended_by_us:
             raise RunFailed(
                 f"the operator has not confirmed that the MariaDB is suspended: {why}",
@@ -168,7 +166,7 @@ class ClusterClient:
         """
         namespace = self.cluster.namespace
         command = RESTART_OPERATOR
-        members = {recovers(pod) for pod in context.kubernetes.list(PODS, namespace)}
+        members = {recovery_job_member(pod) for pod in context.kubernetes.list(PODS, namespace)}
         jobs = sorted(f"{name}-recovery" for name in members if name.rpartition("-")[0] == self.cluster.name)
         if jobs:
             command += f" && kubectl delete job {' '.join(jobs)} -n {namespace} --ignore-not-found"
@@ -254,7 +252,7 @@ class ClusterClient:
             return "" if now != old else f"the primary is still {self.cluster.name}-{now}"
 
         self.name_primary(context, old, new)
-        why = wait_until_nothing(context, missing, _SWITCH_SECONDS, what="the primary is not switched")
+        why = poll_until_done(context, missing, _SWITCH_SECONDS, what="the primary is not switched")
         if why:
             raise RunFailed(
                 f"the operator has not made {self.cluster.name}-{new} the primary: {why}",
@@ -376,7 +374,7 @@ class ClusterClient:
 
     def _await_deletion(self, context: EngineContext, exists: Callable[[], bool], what: str) -> None:
         """Wait until `exists` returns False, or raise RunFailed. `what` is a kind and a name: "pod db-0"."""
-        why = wait_until_nothing(
+        why = poll_until_done(
             context,
             lambda: "it is still being deleted" if exists() else "",
             context.tuning.delete_seconds,
@@ -410,7 +408,7 @@ class ClusterClient:
         return [
             name_of(body)
             for body in context.kubernetes.list(PODS, self.cluster.namespace)
-            if mounts(body) & set(claims) and name_of(body) != helper and is_helper(body) is ours
+            if pvcs_in_use(body) & set(claims) and name_of(body) != helper and is_helper(body) is ours
         ]
 
 

@@ -5,23 +5,23 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Refused, Warned
-from hasteward_galera.analyse import analyse, unasked
+from hasteward_galera.analyse import analyse, possible_writers
 from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping, name_of, parse_set
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate
+from hasteward_galera.heal.isolation import ClusterStep, Suspend
 from hasteward_galera.heal.members import read_now
 from hasteward_galera.heal.operator_pass import PASS, disarm, has_chosen_anew
-from hasteward_galera.heal.switches import Step, Suspend
-from hasteward_galera.heal.waiting import wait_until_nothing
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.heal.polling import poll_until_done
+from hasteward_galera.plan.kinds import StepKind
 
 #: how long to wait for a server to answer
 _PATIENCE_SECONDS = 60.0
 
 
-def begun(record: Record, *kinds: Kind) -> list[Entry]:
+def begun_entries(record: Record, *kinds: StepKind) -> list[Entry]:
     """Return the journal entries of these kinds that have begun, and so may have changed something."""
     return [entry for entry in record.entries if entry.act.kind in kinds and entry.begun]
 
@@ -41,7 +41,7 @@ class Fence:
         cluster = self.client.cluster
         resumed = self.client.suspend_again(context, record.run)
         # a journal of an earlier release has only scaled the StatefulSet to 0
-        expects_gate = any(entry.act.kind == Kind.IDLE for entry in record.entries)
+        expects_gate = any(entry.act.kind == StepKind.IDLE for entry in record.entries)
         removed = expects_gate and not gate.is_set(context)
         if ungated := [name_of(pod) for pod in gate.passed(context)]:
             gate.set(context)
@@ -72,7 +72,7 @@ class Fence:
         changed since it was idle, and waits until its recovery Jobs are gone.
         """
         self.check(context, record)
-        idle_at = {entry.memo["generation"] for entry in begun(record, Kind.IDLE)}
+        idle_at = {entry.memo["generation"] for entry in begun_entries(record, StepKind.IDLE)}
         if self.client.generation(context) not in idle_at or has_chosen_anew(context, self.client, record):
             self.client.await_idle(context, lambda: self.check(context, record))
         Gate(self.client).await_jobs(context)
@@ -87,7 +87,7 @@ class SuspendAtOnce(Suspend):
         self.client.suspend(context, record.run)
 
 
-class SetGate(Step):
+class SetGate(ClusterStep):
     """Keeps new pods from starting. The start, or the rollback, removes the gate."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -96,7 +96,7 @@ class SetGate(Step):
         Gate(self.client).set(context)
 
 
-class StopAll(Step):
+class StopAll(ClusterStep):
     """Stops all servers, because only then are their positions final.
 
     Servers that accept writes are stopped only if the step's kind is `HOLD`.
@@ -109,9 +109,9 @@ class StopAll(Step):
         tell whether other servers have started since.
         """
         del record
-        why = wait_until_nothing(
+        why = poll_until_done(
             context,
-            lambda: "" if act.kind == Kind.HOLD else self._why_may_serve(context),
+            lambda: "" if act.kind == StepKind.HOLD else self._why_may_serve(context),
             _PATIENCE_SECONDS,
             what="no server is stopped yet",
         )
@@ -125,7 +125,7 @@ class StopAll(Step):
             raise self.client.refused(
                 "retention", f"scaling down StatefulSet {self.client.cluster.name} would delete its volumes"
             )
-        return {"servers": ",".join(self._primary_node_uuids(context))} if act.kind == Kind.HOLD else {}
+        return {"servers": ",".join(self._primary_node_uuids(context))} if act.kind == StepKind.HOLD else {}
 
     def _primary_node_uuids(self, context: EngineContext) -> list[str]:
         """Return the node UUIDs of the servers that are Primary. A server gets a new UUID at every start."""
@@ -138,7 +138,7 @@ class StopAll(Step):
         if analyse(evidence).outage is None:
             text = f"{self.client.cluster} accepts writes again, so no server is stopped"
             raise Refused(text, hint=f"hasteward repair {self.client.cluster.flags}", code="heal.running")
-        silent = unasked(evidence)
+        silent = possible_writers(evidence)
         return f"{listed(silent)} did not answer and may accept writes" if silent else ""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -168,11 +168,11 @@ class StopAll(Step):
             return
         stateful_set = self.client.stateful_set(context)
         is_scaled_down = stateful_set is not None and mapping(stateful_set["spec"]).get("replicas") == 0
-        if is_scaled_down and not begun(record, Kind.START):
+        if is_scaled_down and not begun_entries(record, StepKind.START):
             self.client.scale(context, int(memo["replicas"]))
 
 
-class Idle(Step):
+class AwaitIdleOperator(ClusterStep):
     """Waits until the operator has ended its reconciliation pass, or until that pass is harmless.
 
     The memo has the generation of the MariaDB for which that is proven.
@@ -185,7 +185,7 @@ class Idle(Step):
         """
 
         def watch() -> None:
-            if begun(record, Kind.STOP_ALL):
+            if begun_entries(record, StepKind.STOP_ALL):
                 Fence(self.client).check(context, record)
             else:
                 self.client.suspend_again(context, record.run)

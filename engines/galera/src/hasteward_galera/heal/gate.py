@@ -19,14 +19,14 @@ from hasteward_galera.facts.objects import (
     claims_of,
     is_gated,
     mapping,
-    mounts,
     name_of,
     pod_spec_of,
-    recovers,
+    pvcs_in_use,
+    recovery_job_member,
 )
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.members import read_now
-from hasteward_galera.heal.waiting import wait_until_nothing
+from hasteward_galera.heal.polling import poll_until_done
 from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
 
 #: twice the grace period of a pod that is deleted
@@ -83,16 +83,20 @@ class Gate:
         """
 
         def jobs() -> list[Json]:
-            return [pod for pod in self._pods(context) if mounts(pod) and self._is_member(recovers(pod))]
+            return [
+                pod
+                for pod in self._pods(context)
+                if pvcs_in_use(pod) and self._is_member(recovery_job_member(pod))
+            ]
 
         cluster = self.client.cluster
         what = "the operator has left a recovery Job"
-        timed_out = wait_until_nothing(context, lambda: _still_exist(jobs()), _JOB_SECONDS, what=what)
+        timed_out = poll_until_done(context, lambda: _still_exist(jobs()), _JOB_SECONDS, what=what)
         if not timed_out:
             return
         left = jobs()
         if left:
-            names = " ".join(sorted({f"{recovers(pod)}-recovery" for pod in left}))
+            names = " ".join(sorted({f"{recovery_job_member(pod)}-recovery" for pod in left}))
             raise Refused(
                 f"{what}, which uses the volume of a member: {_still_exist(left)}",
                 hint=f"kubectl delete job {names} -n {cluster.namespace}\nhasteward repair {cluster.flags}",
@@ -147,7 +151,7 @@ class Gate:
             return _still_exist(pods)
 
         seconds = context.tuning.delete_seconds
-        if why := wait_until_nothing(context, left, seconds, what=what):
+        if why := poll_until_done(context, left, seconds, what=what):
             raise RunFailed(
                 f"{what} after {seconds:.0f} s: {why}",
                 hint=f"kubectl get pods -n {self.client.cluster.namespace} -o wide",

@@ -7,26 +7,26 @@ from typing import NamedTuple
 
 from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
 from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
-from hasteward_galera.analyse.release import is_down
+from hasteward_galera.analyse.fence_release import is_down
 from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.volumes import DONOR_FILE, FORGET_DONOR, TIDY, script
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.data import run_script
-from hasteward_galera.heal.fence import begun
-from hasteward_galera.heal.members import not_joined, others_of, read_now
-from hasteward_galera.heal.switches import Step
-from hasteward_galera.heal.waiting import wait_until_nothing
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.heal.fence import begun_entries
+from hasteward_galera.heal.isolation import ClusterStep
+from hasteward_galera.heal.members import others_of, read_now, why_not_joined
+from hasteward_galera.heal.polling import poll_until_done
+from hasteward_galera.heal.volume_steps import run_script
+from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.resources import CONFIG, DATA, pod_of
-from hasteward_sql.mysql.quoting import option_file
+from hasteward_sql.mysql.facts.quoting import option_file
 
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 15.0
 
 
-class Restart(Step):
+class Restart(ClusterStep):
     """Deletes a pod; its StatefulSet recreates it on the same volumes."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -44,7 +44,7 @@ class Restart(Step):
         self.client.delete(context, act.member, record.preconditions["pod"])
 
 
-class Rejoin(Step):
+class Rejoin(ClusterStep):
     """Waits until a member is Synced in one component with the others."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -58,7 +58,7 @@ class Rejoin(Step):
         )
         previous: _TransferProgress | None = None
         while True:
-            why = wait_until_nothing(
+            why = poll_until_done(
                 context, watcher.poll, context.tuning.heal_seconds, what=f"{act.member} is not Synced"
             )
             if not why:
@@ -101,12 +101,12 @@ class _JoinWatcher:
             self.last_served = context.clock.monotonic()
         elif context.clock.monotonic() - self.last_served > _PATIENCE_SECONDS:
             text = f"{self.member} cannot join: no server is Primary any more"
-            if begun(self.record, Kind.START, Kind.LATCH) and not evidence.cluster.suspended:
+            if begun_entries(self.record, StepKind.START, StepKind.LATCH) and not evidence.cluster.suspended:
                 text += "; somebody has resumed the MariaDB, so its operator restarts all members"
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""
         self._restart_after_failed_transfer(evidence)
-        why = not_joined(evidence, self.member, others_of(self.record))
+        why = why_not_joined(evidence, self.member, others_of(self.record))
         if why and _ran_out_of_space(evidence, self.member):
             way = f"the way to a larger one: hasteward triage {self.client.cluster.flags}"
             text = f"{self.member} cannot join: its volume is full; {way}"
@@ -167,7 +167,7 @@ def _transfer_progress(evidence: Evidence, name: str) -> _TransferProgress | Non
     return None
 
 
-class Tidy(Step):
+class Tidy(ClusterStep):
     """Removes the choice of a donor and the old data, in the member's own container."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
@@ -177,11 +177,11 @@ class Tidy(Step):
         """
         del memo
         was_postponed = any(
-            entry.act.kind == Kind.TIDY and entry.state is ActState.POSTPONED for entry in record.entries
+            entry.act.kind == StepKind.TIDY and entry.state is ActState.POSTPONED for entry in record.entries
         )
-        why = wait_until_nothing(
+        why = poll_until_done(
             context,
-            lambda: not_joined(read_now(context, self.client.cluster), act.member, others_of(record)),
+            lambda: why_not_joined(read_now(context, self.client.cluster), act.member, others_of(record)),
             0 if was_postponed else _PATIENCE_SECONDS,
             what=f"{act.member} is not Synced",
         )

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from hasteward import Absent, ClusterRef, Depth, EngineContext, Known, Record, Unread, short
-from hasteward_galera.analyse import components, hangs, has_no_socket, server_of, unasked
+from hasteward_galera.analyse import components, has_no_socket, possible_writers, server_of, waits_for_space
 from hasteward_galera.analyse.members import with_cause
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, MemberEvidence
@@ -23,7 +23,7 @@ def others_of(record: Record) -> tuple[str, ...]:
     return tuple(name for name in record.preconditions["others"].split(",") if name)
 
 
-def serving(evidence: Evidence, record: Record) -> tuple[str, ...]:
+def serving_donors(evidence: Evidence, record: Record) -> tuple[str, ...]:
     """Return the plan's donors that are still Synced, with the history that the plan recorded."""
     history = record.preconditions["history"]
     names = []
@@ -34,16 +34,16 @@ def serving(evidence: Evidence, record: Record) -> tuple[str, ...]:
     return tuple(names)
 
 
-def are_gone(evidence: Evidence, record: Record) -> bool:
+def donors_are_gone(evidence: Evidence, record: Record) -> bool:
     """Tell whether it is proven that none of the plan's donors is still Primary with the recorded history."""
     servers = (server_of(evidence.member(name)) for name in others_of(record))
     history = record.preconditions["history"]
-    return not unasked(evidence) and not any(
+    return not possible_writers(evidence) and not any(
         server and server.primary and server.uuid == history for server in servers
     )
 
 
-def not_joined(evidence: Evidence, name: str, others: Collection[str]) -> str:
+def why_not_joined(evidence: Evidence, name: str, others: Collection[str]) -> str:
     """Return why the member is not Synced in a component with any of `others`, or "" if it is."""
     member = evidence.member(name)
     if member is None:
@@ -78,7 +78,7 @@ def _why_silent(member: MemberEvidence) -> str:
         reason = f" ({pod.reason})" if pod.reason else ""
         text = f"its server does not run{reason}, {counted(pod.restarts, 'restart')}"
         return with_cause(text, member)
-    if hangs(member):
+    if waits_for_space(member):
         return "its volume is full"
     if has_no_socket(member):
         progress = ""

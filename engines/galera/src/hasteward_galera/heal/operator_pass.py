@@ -16,7 +16,7 @@ from hasteward_galera.diagnose.commands import RESTART_OPERATOR
 from hasteward_galera.evidence import Position
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.members import read_now
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.resources import JOBS
 
 #: the key in the memo of the step that waits for the operator to be idle
@@ -39,7 +39,7 @@ def disarm(context: EngineContext, client: ClusterClient, act: Act, record: Reco
     failing, these are deleted here, so that it can only give up.
     """
     # A pass remembers the forced member that it has begun with.
-    was_forced = any(entry.act.kind == Kind.UNFORCE for entry in record.entries)
+    was_forced = any(entry.act.kind == StepKind.UNFORCE for entry in record.entries)
     if "position" not in act.args or was_forced:
         return None
     evidence = read_now(context, client.cluster)
@@ -65,7 +65,7 @@ def disarm(context: EngineContext, client: ClusterClient, act: Act, record: Reco
 def running_pass(record: Record) -> HarmlessPass | None:
     """Return why the repair did not wait for the operator's pass to end; None if the operator was idle."""
     for entry in record.entries:
-        if entry.act.kind == Kind.IDLE and PASS in entry.memo:
+        if entry.act.kind == StepKind.IDLE and PASS in entry.memo:
             return HarmlessPass(entry.memo[PASS])
     return None
 

@@ -19,18 +19,18 @@ from hasteward import (
     why_not,
 )
 from hasteward_galera.analyse import analyse
-from hasteward_galera.analyse.release import is_down, kept_out, stake_of, would_stop_all
+from hasteward_galera.analyse.fence_release import data_at_risk, is_down, members_without_pod, would_stop_all
 from hasteward_galera.collect import collect
-from hasteward_galera.diagnose.gate import way_on
+from hasteward_galera.diagnose.gate import next_command_behind_fence
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.fence import begun
+from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.gate import Gate, gated
 from hasteward_galera.heal.members import read_now
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 
 #: undoing one of these lets servers start, or the operator act
-_FENCING_STEPS = (Kind.STOP_ALL, Kind.GATE, Kind.ORPHAN, Kind.UNFORCE, Kind.SUSPEND)
+_FENCING_STEPS = (StepKind.STOP_ALL, StepKind.GATE, StepKind.ORPHAN, StepKind.UNFORCE, StepKind.SUSPEND)
 
 
 @dataclass(slots=True)
@@ -51,14 +51,14 @@ class Rollback:
         In an outage, servers are stopped before their files are restored. Before the operator is resumed,
         GaleraReady is set to True if the operator would otherwise stop a serving cluster.
         """
-        if act.kind in {Kind.JOIN, Kind.FIRST} and is_down(self._read(context)):
+        if act.kind in {StepKind.JOIN, StepKind.FIRST} and is_down(self._read(context)):
             self._fence_and_stop(context, record)
         if act.kind in _FENCING_STEPS and _has_fenced(record) and not self.decided:
             if not self.order.force:
                 self._require_safe_release(context, record)
             Gate(self.client).lift(context)
             self.decided = True
-        if act.kind == Kind.SUSPEND and would_stop_all(self._read(context)):
+        if act.kind == StepKind.SUSPEND and would_stop_all(self._read(context)):
             self.client.unlatch(context)
 
     def _require_safe_release(self, context: EngineContext, record: Record) -> None:
@@ -73,16 +73,18 @@ class Rollback:
             self._fence_and_stop(context, record)
             if self.order.replans:  # servers that start for a moment can lose their positions
                 raise self._held_error("it is not repaired yet")
-        elif not kept_out(evidence):
+        elif not members_without_pod(evidence):
             return
         evidence = _require_inventory(collect(replace(context, depth=Depth.DEEP), cluster))
-        for entry in begun(record, Kind.UNFORCE):
+        for entry in begun_entries(record, StepKind.UNFORCE):
             forced = evidence.cluster.forced_pod or entry.memo["was"]
             evidence = replace(evidence, cluster=replace(evidence.cluster, forced_pod=forced))
         analysis = analyse(evidence)
-        if stake := stake_of(evidence, analysis.verdict):
+        if stake := data_at_risk(evidence, analysis.verdict):
             self._fence(context, record)
-            raise self._held_error(stake.reason, way_on(cluster, evidence, analysis, stake))
+            raise self._held_error(
+                stake.reason, next_command_behind_fence(cluster, evidence, analysis, stake)
+            )
 
     def _held_error(self, why: str, hint: str = "") -> Held:
         """Build the error that says why the rollback leaves the fence in place."""
@@ -102,7 +104,7 @@ class Rollback:
         That is the fence that the next repair expects. A deleted StatefulSet is recreated with the gate.
         """
         self.client.suspend_again(context, record.run)
-        for entry in begun(record, Kind.ORPHAN):
+        for entry in begun_entries(record, StepKind.ORPHAN):
             stateful_set = json.loads(entry.memo["set"])
             self.client.adopt(context, json.dumps(gated(stateful_set)))
         Gate(self.client).set(context)
@@ -122,12 +124,12 @@ def _require_inventory(evidence: Evidence) -> Evidence:
 
 def _has_fenced(record: Record) -> bool:
     """Tell whether this repair has set up a fence itself, instead of working behind an existing fence."""
-    scaled = any("replicas" in entry.memo for entry in begun(record, Kind.STOP_ALL))
-    return scaled or bool(begun(record, Kind.SUSPEND, Kind.GATE, Kind.ORPHAN))
+    scaled = any("replicas" in entry.memo for entry in begun_entries(record, StepKind.STOP_ALL))
+    return scaled or bool(begun_entries(record, StepKind.SUSPEND, StepKind.GATE, StepKind.ORPHAN))
 
 
 @dataclass(frozen=True, slots=True)
-class Guarded:
+class GuardedStep:
     """A step whose undo is part of a `Rollback`."""
 
     step: StepHandler

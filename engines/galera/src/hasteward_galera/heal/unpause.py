@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from hasteward import EngineContext, Record, StepHandler
 from hasteward_galera.analyse import components
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.fence import begun
+from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.members import read_now
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 
 
 def can_unpause(context: EngineContext, client: ClusterClient, record: Record) -> bool:
@@ -17,14 +17,14 @@ def can_unpause(context: EngineContext, client: ClusterClient, record: Record) -
 
     Any earlier, the operator would start the member on files that are not captured, or half deleted.
     """
-    waits = begun(record, Kind.REJOIN) and begun(record, Kind.SUSPEND)
+    waits = begun_entries(record, StepKind.REJOIN) and begun_entries(record, StepKind.SUSPEND)
     return bool(waits and components(read_now(context, client.cluster)))
 
 
-def unpause(context: EngineContext, record: Record, handlers: Mapping[Kind, StepHandler]) -> None:
+def unpause(context: EngineContext, record: Record, handlers: Mapping[StepKind, StepHandler]) -> None:
     """Hand the cluster back to the operator: reset GaleraReady, then resume the MariaDB.
 
     The repair itself does the same when its wait for the member times out.
     """
-    for entry in reversed(begun(record, Kind.SUSPEND, Kind.LATCH)):
-        handlers[Kind(entry.act.kind)].undo(context, entry.act, record, entry.memo)
+    for entry in reversed(begun_entries(record, StepKind.SUSPEND, StepKind.LATCH)):
+        handlers[StepKind(entry.act.kind)].undo(context, entry.act, record, entry.memo)

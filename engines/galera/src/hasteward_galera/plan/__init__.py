@@ -5,11 +5,11 @@ from __future__ import annotations
 from hasteward import ClusterRef, Remediation, RepairPlan, Target, Treatment
 from hasteward_galera.analyse import Analysis
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.plan.kinds import Kind
-from hasteward_galera.plan.member import notes, treat_member
-from hasteward_galera.plan.start import stop_outage, treat_outage, treat_threat
+from hasteward_galera.plan.bootstrap import plan_bootstrap, plan_threat_removal, stop_outage
+from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.plan.member import plan_member_repair, repair_notes
 
-__all__ = ["Kind", "repair_plan", "stop_outage"]
+__all__ = ["StepKind", "repair_plan", "stop_outage"]
 
 
 def repair_plan(
@@ -17,7 +17,7 @@ def repair_plan(
 ) -> RepairPlan:
     """Plan the repair of these targets for the run with ID `run`. Raise Refused if it could do harm."""
     treatments = tuple(_plan_target(cluster, evidence, analysis, target, run) for target in targets)
-    return RepairPlan(treatments, notes=notes(evidence, treatments))
+    return RepairPlan(treatments, notes=repair_notes(evidence, treatments))
 
 
 def _plan_target(
@@ -26,8 +26,8 @@ def _plan_target(
     """Plan one target: a bootstrap, the removal of a threat to a healthy cluster, or a member's repair."""
     match target.remediation:
         case Remediation.BOOTSTRAP | Remediation.PROMOTE:
-            return treat_outage(cluster, evidence, analysis, target, run)
+            return plan_bootstrap(cluster, evidence, analysis, target, run)
         case Remediation.RELIEF:
-            return treat_threat(evidence, analysis, target)
+            return plan_threat_removal(evidence, analysis, target)
         case _:
-            return treat_member(cluster, evidence, analysis, target, run)
+            return plan_member_repair(cluster, evidence, analysis, target, run)

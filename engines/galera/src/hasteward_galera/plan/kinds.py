@@ -7,7 +7,7 @@ from enum import StrEnum
 from hasteward import CAPTURE, HOLD, RELEASE
 
 
-class Kind(StrEnum):
+class StepKind(StrEnum):
     """What a step does."""
 
     SWITCH_PRIMARY = "switch-primary"

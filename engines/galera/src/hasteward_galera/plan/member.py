@@ -31,11 +31,11 @@ from hasteward_galera.facts.helpers import (
     as_argument,
     config_folder,
     data_folder,
-    reader,
-    writer,
+    reader_pod,
+    writer_pod,
 )
 from hasteward_galera.facts.volumes import donor_config, old_data_folder
-from hasteward_galera.plan.kinds import Kind
+from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.resources import claim_of
 
 _READ_ONLY = Reversal.READ_ONLY
@@ -45,7 +45,7 @@ _FORWARD_ONLY = Reversal.FORWARD_ONLY
 _HELPER_SECONDS = 24 * 3600
 
 
-def treat_member(
+def plan_member_repair(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target, run: str
 ) -> Treatment:
     """Plan the steps that bring one member back into a running cluster.
@@ -120,7 +120,7 @@ class _MemberPlan:
     others: tuple[str, ...]
     run: str
 
-    def _act(self, kind: Kind, text: str, reversal: Reversal, **args: str) -> Act:
+    def _act(self, kind: StepKind, text: str, reversal: Reversal, **args: str) -> Act:
         """Build a step on this member, with its kind as its ID."""
         return Act(kind.value, kind, self.member.name, text, reversal, args)
 
@@ -133,7 +133,7 @@ class _MemberPlan:
         switchover = self._switch_primary()
         if not self.target.remediation.overwrites and not self.member.stale_bootstrap:
             text = f"delete pod {name}; its StatefulSet recreates it on the same volume"
-            restart = self._act(Kind.RESTART, text, _FORWARD_ONLY)
+            restart = self._act(StepKind.RESTART, text, _FORWARD_ONLY)
             server = server_of(self.member)
             if server is not None and server.stalled:  # it will have to be killed, and then needs an SST
                 return (*switchover, *self._suspend(), *self._rejoin_undisturbed(restart))
@@ -151,8 +151,8 @@ class _MemberPlan:
             *self._isolate(),
             *volume_steps,
             self._join_only(aside),
-            self._release_of(Kind.HELPER, f"delete the helper pod on the volumes of {name}"),
-            *self._rejoin_undisturbed(self._release_of(Kind.ORPHAN, adopt)),
+            self._release_of(StepKind.HELPER, f"delete the helper pod on the volumes of {name}"),
+            *self._rejoin_undisturbed(self._release_of(StepKind.ORPHAN, adopt)),
             self._tidy(aside),
         )
 
@@ -169,7 +169,7 @@ class _MemberPlan:
         new = self.others[-1]
         text = f"make {new} the primary instead of {name}: writes pause for about a second"
         args = {"from": str(self.member.ordinal), "to": str(self._ordinal(new))}
-        return [self._act(Kind.SWITCH_PRIMARY, text, _REVERSIBLE, **args)]
+        return [self._act(StepKind.SWITCH_PRIMARY, text, _REVERSIBLE, **args)]
 
     def _ordinal(self, name: str) -> int:
         return next(member.ordinal for member in self.evidence.members if member.name == name)
@@ -179,7 +179,7 @@ class _MemberPlan:
     def _suspend(self) -> list[Act]:
         """Plan to suspend the MariaDB, unless it is suspended already."""
         text = "suspend the MariaDB and wait until the operator is idle"
-        return [] if self.evidence.cluster.suspended else [self._act(Kind.SUSPEND, text, _REVERSIBLE)]
+        return [] if self.evidence.cluster.suspended else [self._act(StepKind.SUSPEND, text, _REVERSIBLE)]
 
     def _isolate(self) -> list[Act]:
         """Plan to stop the member so that neither the operator nor the StatefulSet starts it again.
@@ -189,12 +189,12 @@ class _MemberPlan:
         name = self.member.name
         acts = self._suspend()
         text = "delete the StatefulSet and keep all pods running (--cascade=orphan)"
-        acts.append(self._act(Kind.ORPHAN, text, _REVERSIBLE))
+        acts.append(self._act(StepKind.ORPHAN, text, _REVERSIBLE))
         if self.target.capture:
             text = f"delete pod {name}; it stays down until its data is captured, or a restart could lose it"
-            acts.append(self._act(Kind.HOLD, text, _FORWARD_ONLY))
+            acts.append(self._act(StepKind.HOLD, text, _FORWARD_ONLY))
         else:
-            acts.append(self._act(Kind.STOP, f"delete pod {name}; the others go on serving", _REVERSIBLE))
+            acts.append(self._act(StepKind.STOP, f"delete pod {name}; the others go on serving", _REVERSIBLE))
         return acts
 
     def _helper(self) -> Act:
@@ -202,10 +202,12 @@ class _MemberPlan:
         name = self.member.name
         facts = self.evidence.cluster
         scratch = () if self.target.remediation.overwrites else (RECOVERY_SCRATCH,)
-        helper = writer(self.cluster, facts, self.member, self.run, seconds=_HELPER_SECONDS, scratch=scratch)
+        helper = writer_pod(
+            self.cluster, facts, self.member, self.run, seconds=_HELPER_SECONDS, scratch=scratch
+        )
         body = as_argument(self.cluster, helper, self.run)
         text = f"start a helper pod on the volumes of {name}, once no other pod uses them"
-        return self._act(Kind.HELPER, text, _REVERSIBLE, **{MANIFEST: body})
+        return self._act(StepKind.HELPER, text, _REVERSIBLE, **{MANIFEST: body})
 
     def _rejoin_undisturbed(self, start: Act) -> list[Act]:
         """Surround `start`, the step that starts the member, with steps that protect its state transfer.
@@ -222,20 +224,22 @@ class _MemberPlan:
         if sole_donor:
             text += f"; keep {sole_donor} in service while it sends (availableWhenDonor)"
         acts = [
-            self._act(Kind.LATCH, text, _REVERSIBLE, serves=sole_donor),
+            self._act(StepKind.LATCH, text, _REVERSIBLE, serves=sole_donor),
             start,
             self._rejoin(),
             self._release_of(
-                Kind.LATCH, "set GaleraReady to True, or a resumed operator would stop all members"
+                StepKind.LATCH, "set GaleraReady to True, or a resumed operator would stop all members"
             ),
         ]
         if not self.evidence.cluster.suspended:
-            acts.append(self._release_of(Kind.SUSPEND, "resume the MariaDB"))
+            acts.append(self._release_of(StepKind.SUSPEND, "resume the MariaDB"))
         return acts
 
-    def _release_of(self, kind: Kind, text: str) -> Act:
+    def _release_of(self, kind: StepKind, text: str) -> Act:
         """Plan a step that reverses the earlier, temporary step of this `kind`."""
-        return Act(f"release-{kind}", Kind.RELEASE, self.member.name, text, _READ_ONLY, {"of": kind.value})
+        return Act(
+            f"release-{kind}", StepKind.RELEASE, self.member.name, text, _READ_ONLY, {"of": kind.value}
+        )
 
     # -- the data ------------------------------------------------------------------------------------------
 
@@ -248,9 +252,9 @@ class _MemberPlan:
             return []
         text = f"read the position of {self.member.name} again while its server is stopped"
         empty = "yes" if standing is Standing.EMPTY else "no"
-        helper = reader(self.cluster, self.evidence.cluster, self.member, self.run)
+        helper = reader_pod(self.cluster, self.evidence.cluster, self.member, self.run)
         manifest = {MANIFEST: as_argument(self.cluster, helper, self.run)}
-        return [self._act(Kind.RECOVER, text, _READ_ONLY, empty=empty, **manifest)]
+        return [self._act(StepKind.RECOVER, text, _READ_ONLY, empty=empty, **manifest)]
 
     def _save_position(self) -> Act:
         """Plan to write the member's recovered position into ``grastate.dat``, to avoid a full transfer.
@@ -260,7 +264,7 @@ class _MemberPlan:
         facts = self.evidence.cluster
         text = f"write the position of {self.member.name} into its grastate.dat"
         return self._act(
-            Kind.SAVE_POSITION, text, _FORWARD_ONLY, data=data_folder(facts), library=facts.library
+            StepKind.SAVE_POSITION, text, _FORWARD_ONLY, data=data_folder(facts), library=facts.library
         )
 
     def _capture(self) -> list[Act]:
@@ -271,7 +275,10 @@ class _MemberPlan:
         args = {"data": data_folder(facts), "ordinal": str(self.member.ordinal), "image": facts.image}
         return [
             self._act(
-                Kind.CAPTURE, f"capture the files of {self.member.name} and verify them", _READ_ONLY, **args
+                StepKind.CAPTURE,
+                f"capture the files of {self.member.name} and verify them",
+                _READ_ONLY,
+                **args,
             )
         ]
 
@@ -292,7 +299,7 @@ class _MemberPlan:
         else:
             aside = ""
             text = f"delete the data of {name}: there may be no space to keep it beside the new"
-        return aside, self._act(Kind.CLEAR, text, _FORWARD_ONLY, data=data_folder(facts), aside=aside)
+        return aside, self._act(StepKind.CLEAR, text, _FORWARD_ONLY, data=data_folder(facts), aside=aside)
 
     def _space_beside_old_data(self) -> str:
         """Return the free space as text if the donor's data is known to fit beside the old data, else ""."""
@@ -309,19 +316,19 @@ class _MemberPlan:
         sent = "all its data, an SST" if self.target.remediation.overwrites else "what it lacks, an IST"
         text = f"let {name} only join (no 1-bootstrap.cnf), and {donor} send it {sent} (9-donor.cnf)"
         args = {"config": config_folder(self.evidence.cluster), "donor": donor_config(donor, aside)}
-        return self._act(Kind.JOIN_ONLY, text, _FORWARD_ONLY, **args)
+        return self._act(StepKind.JOIN_ONLY, text, _FORWARD_ONLY, **args)
 
     def _rejoin(self) -> Act:
         name = self.member.name
         return self._act(
-            Kind.REJOIN, f"wait until {name} is Synced in the same component as the others", _READ_ONLY
+            StepKind.REJOIN, f"wait until {name} is Synced in the same component as the others", _READ_ONLY
         )
 
     def _tidy(self, aside: str) -> Act:
         """Plan the final cleanup of the donor setting and of the old data in the folder `aside`, if any."""
         old = "its old data and " if aside else ""
         text = f"delete {old}9-donor.cnf from the volumes of {self.member.name}, once it is Synced"
-        return self._act(Kind.TIDY, text, _FORWARD_ONLY, aside=aside)
+        return self._act(StepKind.TIDY, text, _FORWARD_ONLY, aside=aside)
 
     def _check_volume(self) -> None:
         """Raise Refused if the member's PVC is in use or unreadable, or if a scale-down would delete it."""
@@ -351,7 +358,7 @@ class _MemberPlan:
             )
 
 
-def notes(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
+def repair_notes(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
     """Return the side effects that the user should know of before confirming the repair."""
     lines = []
     if any(treatment.target.remediation.overwrites for treatment in treatments):

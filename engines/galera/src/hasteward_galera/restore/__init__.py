@@ -27,10 +27,10 @@ from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary, other_members
 from hasteward_galera.facts.formatting import counted, listed
 from hasteward_galera.resources import pod_of
-from hasteward_galera.restore.gates import Target, check_space, find_target
+from hasteward_galera.restore.preconditions import RestoreTarget, check_space, find_target
 from hasteward_sql import mysql
-from hasteward_sql.mysql.catalog import read_schemas
-from hasteward_sql.mysql.quoting import qualified
+from hasteward_sql.mysql.collect.catalog import read_schemas
+from hasteward_sql.mysql.facts.quoting import qualified
 
 #: wait until the member has applied what was written through another one
 _SYNC_WAIT = "SET SESSION wsrep_sync_wait = 15"
@@ -74,7 +74,7 @@ class _Members:
     """All members of the component, whose checksums must match."""
 
     cluster: ClusterRef
-    target: Target
+    target: RestoreTarget
     server: mysql.Server
 
     def agree(self, context: EngineContext, schemas: Sequence[str]) -> list[str]:
@@ -133,7 +133,7 @@ def _sequences_agree(own: str, other: str) -> bool:
 
 
 def _check_still_synced(
-    context: EngineContext, cluster: ClusterRef, target: Target, root_password: str
+    context: EngineContext, cluster: ClusterRef, target: RestoreTarget, root_password: str
 ) -> list[str]:
     """Check that every member is still Synced after the swap. Return the passed check, or warn."""
     servers = read_servers(context, cluster, (target.member, *target.others), root_password)

@@ -13,9 +13,9 @@ from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary, other_members
 from hasteward_galera.resources import pod_of
-from hasteward_galera.restore.gates import find_target
+from hasteward_galera.restore.preconditions import find_target
 from hasteward_sql import mysql
-from hasteward_sql.mysql.kept_use import in_use
+from hasteward_sql.mysql.restore.kept_usage import in_use
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from hasteward_sql.comparison.differences import Differences, Row, State
+from hasteward_sql.comparison.differences import Differences, Row, RowState
 from hasteward_sql.comparison.graph import Cause, Reason, Reference, RowGraph
 from hasteward_sql.comparison.scope import Relations, Scope
 from hasteward_sql.comparison.storage import Storage, ValueSet
@@ -84,11 +84,11 @@ class Conflicts:
     def find(self, relations: Relations) -> None:
         """Record in `graph` which rows must not be put back, and pass each cause on to their descendants."""
         links = list(chain.from_iterable(self.links.values()))
-        self._connect(links, State.MISSING)
+        self._connect(links, RowState.MISSING)
         if self.scope.named:
             self._hold_unwanted()
         self._add_equal_rows(relations)
-        self._connect(links, State.EQUAL)
+        self._connect(links, RowState.EQUAL)
         for table in self._tables.values():
             self._hold_uninsertable(table)
         for link in links:
@@ -127,7 +127,7 @@ class Conflicts:
             return {Cause(Reason.UNKNOWN, link.key.parent)}
         return self.graph.why_blocked(reference)
 
-    def _connect(self, links: Iterable[Link], state: State) -> None:
+    def _connect(self, links: Iterable[Link], state: RowState) -> None:
         """Add the parent and child rows in this `state` to the graph, for each foreign key."""
         for link in links:
             if link.parent is not None:
@@ -139,9 +139,9 @@ class Conflicts:
         cascades.
         """
         named = [table for table in self._tables.values() if table.name in self.scope.named]
-        self.graph.want(row.id for table in named for row in table.rows(State.MISSING))
+        self.graph.want(row.id for table in named for row in table.rows(RowState.MISSING))
         for table in self._tables.values():
-            unwanted = (row.id for row in table.rows(State.MISSING) if not self.graph.is_wanted(row.id))
+            unwanted = (row.id for row in table.rows(RowState.MISSING) if not self.graph.is_wanted(row.id))
             self.graph.hold(unwanted, Cause(Reason.NOT_ASKED, table.name))
 
     def _add_equal_rows(self, relations: Relations) -> None:
@@ -170,7 +170,9 @@ class Conflicts:
             return
         pair = table.pair
         if pair.insert_obstacle:
-            self.graph.hold((row.id for row in table.rows(State.MISSING)), Cause(Reason.OBSTACLE, table.name))
+            self.graph.hold(
+                (row.id for row in table.rows(RowState.MISSING)), Cause(Reason.OBSTACLE, table.name)
+            )
         elif table.new or table.changed:
             for key in filter(pair.compares, pair.newer.keys + pair.newer.nullable_keys):
                 self.graph.hold(self._displaced(table, key), Cause(Reason.TAKEN, table.name))
@@ -178,9 +180,9 @@ class Conflicts:
     def _displaced(self, table: Differences, key: Sequence[str]) -> Iterator[int]:
         """Yield the missing rows whose value in a unique key now belongs to a new or changed row."""
         pair = table.pair
-        live_rows = chain(table.rows(State.NEW), table.rows(State.CHANGED))
+        live_rows = chain(table.rows(RowState.NEW), table.rows(RowState.CHANGED))
         taken = ValueSet(self._storage, (pair.folded(key, pair.pick(row.newer, key)) for row in live_rows))
-        for row in table.rows(State.MISSING):
+        for row in table.rows(RowState.MISSING):
             values = pair.pick(row.older, key)
             if NULL not in values and pair.folded(key, values) in taken:
                 yield row.id
@@ -194,12 +196,12 @@ class Conflicts:
         parent, name = link.parent, link.key.parent
         if parent is None:
             if name not in self.scope.trusted:
-                children = link.needs(link.child.rows(State.MISSING))
+                children = link.needs(link.child.rows(RowState.MISSING))
                 self.graph.hold((row for row, _ in children), Cause(Reason.UNKNOWN, name))
             return
-        if not any(map(link.child.has, (State.MISSING, State.CHANGED, State.EQUAL))):
+        if not any(map(link.child.has, (RowState.MISSING, RowState.CHANGED, RowState.EQUAL))):
             return
-        doubtful = (row for row in parent.rows(State.CHANGED) if self.is_doubtful(parent, row))
+        doubtful = (row for row in parent.rows(RowState.CHANGED) if self.is_doubtful(parent, row))
         self.graph.block((reference for _, reference in link.offers(doubtful)), Cause(Reason.DIFFERS, name))
         self.graph.block(self._withdrawn(link, parent), Cause(Reason.RENAMED, name))
 
@@ -208,7 +210,7 @@ class Conflicts:
         differing = parent.columns.keys() & link.key.parent_columns
         if differing <= self.scope.changed.get(parent.name, set()):
             return
-        for row in parent.rows(State.CHANGED):
+        for row in parent.rows(RowState.CHANGED):
             reference = link.offered_by(row.older)
             if reference and reference != link.offered_by(row.newer):
                 yield reference

@@ -26,7 +26,7 @@ WHERE (older IS NULL AND excluded.newer IS NULL) OR (newer IS NULL AND excluded.
 """
 
 
-class State(Enum):
+class RowState(Enum):
     """What has become of a row. The value is the condition that selects such rows."""
 
     MISSING = "newer IS NULL"
@@ -83,7 +83,7 @@ class Differences:
         self.is_matched = bool(self.pair.key) and written == self.missing + self.new
         if not self.is_matched:
             self._forget()
-        for row in self._select(State.CHANGED):
+        for row in self._select(RowState.CHANGED):
             self.changed += 1
             self.columns.update(self.pair.differing(row.older, row.newer))
         self.missing -= self.changed
@@ -97,21 +97,21 @@ class Differences:
             records = [(self.id, self._key(line), line, line) for line in lines]
             self.equal += self._storage.write(_INSERT + "ON CONFLICT DO NOTHING", records)
 
-    def has(self, state: State) -> bool:
+    def has(self, state: RowState) -> bool:
         """Return whether a row is in this state."""
         counts = {
-            State.MISSING: self.missing,
-            State.NEW: self.new,
-            State.CHANGED: self.changed,
-            State.EQUAL: self.equal,
+            RowState.MISSING: self.missing,
+            RowState.NEW: self.new,
+            RowState.CHANGED: self.changed,
+            RowState.EQUAL: self.equal,
         }
         return counts[state] > 0
 
-    def rows(self, state: State) -> Iterable[Row]:
+    def rows(self, state: RowState) -> Iterable[Row]:
         """Return the rows in this state, in the order of their keys."""
         return self._select(state) if self.has(state) else ()
 
-    def _select(self, state: State) -> Iterator[Row]:
+    def _select(self, state: RowState) -> Iterator[Row]:
         query = f"SELECT id, older, newer FROM differences WHERE table_id = ? AND {state.value} ORDER BY key"  # noqa: S608 - our own words
         for row_id, older, newer in self._storage.sql.execute(query, (self.id,)):
             yield Row(row_id, _values(older), _values(newer))

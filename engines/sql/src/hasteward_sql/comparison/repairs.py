@@ -9,7 +9,7 @@ from functools import partial
 
 from hasteward_sql.comparison.conflicts import Conflicts
 from hasteward_sql.comparison.dialect import Insert, TableScript, Update, UpdateGroup
-from hasteward_sql.comparison.differences import Differences, Row, State
+from hasteward_sql.comparison.differences import Differences, Row, RowState
 from hasteward_sql.comparison.graph import Cause, Reason
 from hasteward_sql.comparison.storage import Storage, ValueSet
 from hasteward_sql.comparison.tables import SEPARATOR
@@ -39,7 +39,7 @@ class TableRepair:
         self._content_columns = [
             name for name in table.pair.names if name not in table.pair.key and not _UPDATE_STAMP.search(name)
         ]
-        new_rows = table.rows(State.NEW) if table.missing else ()
+        new_rows = table.rows(RowState.NEW) if table.missing else ()
         self._new_contents = ValueSet(storage, (self._content(row.newer) for row in new_rows))
         self._count_missing()
         self._count_changed()
@@ -63,7 +63,7 @@ class TableRepair:
     def _count_missing(self) -> None:
         """Count the missing rows that will be inserted, and the requested ones that are held back."""
         graph = self._conflicts.graph
-        for row in self.table.rows(State.MISSING):
+        for row in self.table.rows(RowState.MISSING):
             causes = graph.why_held(row.id)
             if not causes:
                 self.inserts += 1
@@ -73,7 +73,7 @@ class TableRepair:
 
     def _count_changed(self) -> None:
         """Count the changed rows that will be updated, by their columns, and those that are left out."""
-        for row in self.table.rows(State.CHANGED):
+        for row in self.table.rows(RowState.CHANGED):
             columns = self._columns_to_restore(row)
             causes = self._why_not_updated(row, columns)
             if columns and not causes:
@@ -87,12 +87,12 @@ class TableRepair:
         self.conflicts += any(cause.is_conflict for cause in causes)
 
     def _inserts(self) -> Iterator[Insert]:
-        for row in self.table.rows(State.MISSING):
+        for row in self.table.rows(RowState.MISSING):
             if not self._conflicts.graph.why_held(row.id):
                 yield Insert(row.older, has_twin=self.twins > 0 and self._has_twin(row))
 
     def _updates(self, columns: tuple[str, ...]) -> Iterator[Update]:
-        for row in self.table.rows(State.CHANGED):
+        for row in self.table.rows(RowState.CHANGED):
             if self._columns_to_restore(row) == columns and not self._why_not_updated(row, columns):
                 yield Update(current=row.newer, restored=self._pair.pick(row.older, columns))
 

@@ -7,9 +7,9 @@ from functools import partial
 
 from hasteward import Contents, Item, RestoreSource
 from hasteward_sql.contents import of_databases, table_item
-from hasteward_sql.mysql.dump import FORMAT
-from hasteward_sql.mysql.manifest import catalog_of, tables_without_rows
-from hasteward_sql.mysql.reconcile import reconciled
+from hasteward_sql.mysql.dump.run import FORMAT
+from hasteward_sql.mysql.facts.manifest import catalog_of, tables_without_rows
+from hasteward_sql.mysql.restore.edits.catalog_correction import reconciled
 
 
 def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:

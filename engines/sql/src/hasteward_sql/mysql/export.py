@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import DumpSink, ExportOptions, RestoreSource
-from hasteward_sql.mysql.gates import check_source, check_table
-from hasteward_sql.mysql.parts import only_table
-from hasteward_sql.mysql.preamble import checked_head
-from hasteward_sql.mysql.reconcile import reconciled
-from hasteward_sql.mysql.scanner import Chunks
+from hasteward_sql.mysql.facts.preamble import checked_head
+from hasteward_sql.mysql.facts.scanner import Chunks
+from hasteward_sql.mysql.facts.table_filter import only_table
+from hasteward_sql.mysql.restore.edits.catalog_correction import reconciled
+from hasteward_sql.mysql.restore.server.checks import check_source, check_table
 
 
 def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:

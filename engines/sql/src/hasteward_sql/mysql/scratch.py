@@ -34,16 +34,21 @@ from hasteward import (
     capture,
     some_of,
 )
-from hasteward_sql.mysql.accounts import split
-from hasteward_sql.mysql.catalog import PUBLIC, account_name, read_names
-from hasteward_sql.mysql.client import Flavour, Server, connect, one_line, release, shown
-from hasteward_sql.mysql.dump import dump
-from hasteward_sql.mysql.inventory import Definition, Digests, DumpInventory, by_text
-from hasteward_sql.mysql.manifest import catalog_of
-from hasteward_sql.mysql.rejections import object_failed
-from hasteward_sql.mysql.restore import restore
-from hasteward_sql.mysql.setup import FIXED, engines, needs_time_zones, server_options
-from hasteward_sql.mysql.wording import Wordings
+from hasteward_sql.mysql.collect.accounts import split_account_name
+from hasteward_sql.mysql.collect.catalog import PUBLIC, account_name, read_account_names
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex, connect, one_line, release
+from hasteward_sql.mysql.collect.server_setup import (
+    DATADIR_VARIABLES,
+    needs_time_zones,
+    server_options,
+    storage_engines,
+)
+from hasteward_sql.mysql.dump.definition_equivalence import DefinitionComparer
+from hasteward_sql.mysql.dump.inventory import Definition, Digests, DumpInventory, by_text
+from hasteward_sql.mysql.dump.run import dump
+from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.facts.rejections import object_failed
+from hasteward_sql.mysql.restore.run import restore
 
 _USER: Final = "root"
 QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
@@ -184,8 +189,10 @@ class MysqlScratch:
             if isinstance(rejection, Untried) or not may_skip:
                 raise rejection
         # A restore only warns of an account that the server refuses, so the accounts are checked here.
-        existing = {account_name(user, host) for user, host in read_names(context, server)} | {PUBLIC}
-        wanted = [name for name in manifest.catalog.get("accounts", ()) if split(name)[0] != _USER]
+        existing = {account_name(user, host) for user, host in read_account_names(context, server)} | {PUBLIC}
+        wanted = [
+            name for name in manifest.catalog.get("accounts", ()) if split_account_name(name)[0] != _USER
+        ]
         refused = [name for name in wanted if name not in existing]
         if refused:
             raise Untried(
@@ -196,7 +203,7 @@ class MysqlScratch:
     def dump(self, sink: DumpSink) -> DumpProof:
         """Dump the whole scratch server. Afterwards, its tables may be recreated to compare definitions."""
         proof = dump(self.context, self.cluster, self.server, sink)
-        self._digests = Wordings(self.context, self.server).digests
+        self._digests = DefinitionComparer(self.context, self.server).digests
         return proof
 
     def inventory(self) -> Inventory:
@@ -236,7 +243,9 @@ def start(
     flavour = Flavour(catalog["flavour"])
     version = _release(manifest)
     settings = server_options(catalog, options.settings)
-    datadir_options = " ".join(option for option in settings if option.partition("=")[0].endswith(FIXED))
+    datadir_options = " ".join(
+        option for option in settings if option.partition("=")[0].endswith(DATADIR_VARIABLES)
+    )
     arguments = [folder, flavour, version, datadir_options, *settings, *QUIET]
     answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *arguments])
     stderr = one_line(answer.stderr)
@@ -251,7 +260,7 @@ def start(
     approving = replace(context, approve=lambda _: True)
     server = replace(connect(approving, place, user=_USER, password=""), scratch=True)
     _require_scratch_server(approving, server, folder)
-    _check_engines(approving, server, engines(catalog))
+    _check_engines(approving, server, storage_engines(catalog))
     if time_zones or needs_time_zones(catalog):
         capture(approving, place, ["sh", "-c", _TIME_ZONES, "sh", flavour, server.client])
     return MysqlScratch(approving, cluster, server, zone_known=bool(catalog.get("time_zone")))
@@ -262,7 +271,7 @@ def _require_scratch_server(context: EngineContext, server: Server, folder: str)
 
     An option file could send the client to a real server, which the restore test would then overwrite.
     """
-    ((data,),) = server.rows(context, f"SELECT {shown('@@datadir')}")
+    ((data,),) = server.rows(context, f"SELECT {as_hex('@@datadir')}")
     if (data or "").rstrip("/") != f"{folder}/data":
         raise Refused(
             f"the client programs connect to the server with its data in {data}, not to the scratch server",

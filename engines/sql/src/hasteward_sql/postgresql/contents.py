@@ -9,8 +9,8 @@ from functools import partial
 
 from hasteward import Contents, Item, RestoreSource
 from hasteward_sql.contents import of_databases, table_item
-from hasteward_sql.postgresql.facts.table import table_names
-from hasteward_sql.postgresql.facts.table_names import Name
+from hasteward_sql.postgresql.facts.table.definition import table_names
+from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import FORMAT
 
 #: pg_dump's headings omit quotes and replace line breaks by spaces, and other encodings read as U+FFFD.
@@ -32,7 +32,7 @@ def _table_items(source: RestoreSource, database: str) -> Iterator[Item]:
     part_sizes = source.manifest.part_sizes(f"database:{database}")
     entry = source.manifest.catalog["databases"][database]
     names = _read_table_names(source, database, part_sizes)
-    emptied = {Name(*name) for name in entry.get("emptied", ())}
+    emptied = {QualifiedName(*name) for name in entry.get("emptied", ())}
     disk_sizes = entry.get("sizes") or {}
     headings = {name: re.sub("[\r\n]", " ", str(name)) for name in names}
     heading_counts = Counter(headings.values())
@@ -49,14 +49,14 @@ def _table_items(source: RestoreSource, database: str) -> Iterator[Item]:
         )
 
 
-def _read_table_names(source: RestoreSource, database: str, parts: Collection[str]) -> list[Name]:
+def _read_table_names(source: RestoreSource, database: str, parts: Collection[str]) -> list[QualifiedName]:
     """Return the names of a database's tables.
 
     They come from the manifest's `parts` if these name as many tables as the server counted at the backup.
     Otherwise the dump has to be read.
     """
     entry = source.manifest.catalog["databases"][database]
-    names = [Name(*match.groups()) for match in map(_UNAMBIGUOUS_TABLE.fullmatch, parts) if match]
+    names = [QualifiedName(*match.groups()) for match in map(_UNAMBIGUOUS_TABLE.fullmatch, parts) if match]
     foreign_tables = sum(part.startswith("foreign table ") for part in parts)
     counts = entry.get("counts") or {}
     if len(names) + foreign_tables == counts.get("tables"):

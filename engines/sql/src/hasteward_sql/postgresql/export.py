@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward import DumpSink, ExportOptions, RestoreOptions, RestoreSource
 from hasteward_sql.postgresql.names import FORMAT
 from hasteward_sql.postgresql.restore.gates import check_source
-from hasteward_sql.postgresql.restore.table import read_table
+from hasteward_sql.postgresql.restore.table.run import read_table
 
 _DATABASE_SECTION_KINDS = ("create", "session", "database", "sequences", "rights")
 

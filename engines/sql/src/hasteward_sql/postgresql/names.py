@@ -15,7 +15,7 @@ LOAD_ROLE_PREFIX: Final = "hasteward_load_"
 AIDS_SCHEMA: Final = "hasteward_aids"
 AIDS_TRIGGER: Final = "hasteward_[a-z]+_ddl_command_"
 #: databases that every server has; a restore replaces them only when they are named (for an exception, see
-#: `restore.selection`)
+#: `restore.preflight.selection`)
 BUILTIN_DATABASES: Final = ("postgres", "template1")
 #: PostgreSQL truncates longer names
 NAME_BYTES: Final = 63

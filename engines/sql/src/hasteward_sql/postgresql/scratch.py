@@ -41,18 +41,22 @@ from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, environment, one_line, run_script
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
-from hasteward_sql.postgresql.dump.create import Creation
-from hasteward_sql.postgresql.dump.stream import content_argv
-from hasteward_sql.postgresql.facts.configuration import RECORDED, configuration_line, like_the_source
-from hasteward_sql.postgresql.facts.errors import is_of_rows, what_to_provide
+from hasteward_sql.postgresql.dump.create import DatabaseCreation
+from hasteward_sql.postgresql.dump.dump_program import content_argv
+from hasteward_sql.postgresql.facts.configuration import (
+    RECORDED_SETTINGS,
+    configuration_line,
+    settings_like_source,
+)
+from hasteward_sql.postgresql.facts.errors import is_constraint_violation, what_to_provide
+from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.without_rows import WithoutRows
 from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
-from hasteward_sql.postgresql.restore.load import Loader
-from hasteward_sql.postgresql.restore.survey import survey
-from hasteward_sql.postgresql.restore.target import Destination, Item, Target, Texts
+from hasteward_sql.postgresql.restore.load.snapshot import SnapshotLoader
+from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, PreparedRestore, Texts
+from hasteward_sql.postgresql.restore.server.survey import survey
 
 #: With these settings the server connects to nothing, accepts no remote connection and runs no external
 #: program. No option can change them.
@@ -139,7 +143,7 @@ class PostgresScratch:
     rejected: str = ""
     blocks: Blocks = field(default_factory=dict)
     columns: Columns = field(default_factory=dict)
-    _target: Target | None = None
+    _target: PreparedRestore | None = None
     _restored_entries: Mapping[str, Any] = field(default_factory=dict)
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
@@ -176,7 +180,7 @@ class PostgresScratch:
         except RunFailed as error:
             if error.code == OBJECT_FAILED and not self._is_fault_of_backup(error):
                 raise RunFailed(error.message, hint=error.hint, code="load.failed") from error
-            if self.like_source and is_of_rows(error.message):
+            if self.like_source and is_constraint_violation(error.message):
                 raise Unproven(f"it does not load: {error.message}", code="verify.unloadable") from error
             raise
 
@@ -196,7 +200,9 @@ class PostgresScratch:
         source = Source(self.server.login, self.server.release, in_recovery=False)
         stored = self.manifest.catalog["databases"]
         emptied = {
-            name: WithoutRows(tuple(entry["emptied"])) for name, entry in stored.items() if "emptied" in entry
+            name: ExcludedRows(tuple(entry["emptied"]))
+            for name, entry in stored.items()
+            if "emptied" in entry
         }
         choice = replace(
             choose_databases(server_globals).only(list(stored)),
@@ -227,7 +233,7 @@ class PostgresScratch:
         assert self._target is not None  # noqa: S101  `restore` is called first
         stored_objects = stored.things()
         restored_objects = restored.things()
-        loader = Loader(self.context, self._target)
+        loader = SnapshotLoader(self.context, self._target)
         equivalent: set[str] = set()
         if self.rejected:
             _check_rows_comparable(stored_objects, restored_objects, self.rejected)
@@ -253,11 +259,11 @@ class PostgresScratch:
         CREATE DATABASE depends on the version of pg_dump.
         """
         major = self.server.release.major
-        stored = Creation(database, self.manifest.catalog["databases"][database], major).sql()
-        restored = Creation(database, self._restored_entries[database], major).sql()
+        stored = DatabaseCreation(database, self.manifest.catalog["databases"][database], major).sql()
+        restored = DatabaseCreation(database, self._restored_entries[database], major).sql()
         return sorted(stored.splitlines()) == sorted(restored.splitlines())
 
-    def _dump_definitions(self, item: Item) -> DumpInventory:
+    def _dump_definitions(self, item: DatabaseRestore) -> DumpInventory:
         """Dump the database in which the stored definitions were run again, and list its objects.
 
         That database is named `item.new_name`. Its objects are listed under `item.name`, so that they can be
@@ -336,7 +342,7 @@ def start(
     _make_tablespaces(context, server, manifest, folder)
     # An isolated pod may run the dump's code as superuser. On this machine, --as-superuser must allow it.
     superuser_in_pod = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
-    overridden = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
+    overridden = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED_SETTINGS}
     return PostgresScratch(
         context,
         cluster,
@@ -386,7 +392,7 @@ def _source_settings(context: EngineContext, manifest: Manifest, place: Place) -
         reading = free_memory(context, place, str(place))
         if isinstance(reading, Known):
             free_bytes = reading.value
-    return like_the_source(recorded, extensions, free_bytes)
+    return settings_like_source(recorded, extensions, free_bytes)
 
 
 def _check_started(answer: Captured, major: int) -> list[str]:

@@ -21,7 +21,7 @@ from hasteward import (
     read_small,
     text_of,
 )
-from hasteward_standalone.facts import Choice
+from hasteward_standalone.facts import StandaloneSettings
 from hasteward_standalone.resources import DbType
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
@@ -31,7 +31,7 @@ _APP_LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/name", "app")
 _POSTGRESQL_CONTAINERS = frozenset({"postgres", "postgresql", "database", "patroni"})
 
 
-def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
+def find_place(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings) -> Place:
     """Return where the client programs run: the host of ``--via``, or a container of the cluster's pod."""
     if wanted.selector:
         selected = selected_pods(context, cluster, wanted.selector)
@@ -118,7 +118,7 @@ def is_running(pod: Json) -> bool:
     return _phase(pod) == "Running" and "deletionTimestamp" not in pod["metadata"]
 
 
-def container_of(cluster: ClusterRef, pod: Json, wanted: Choice) -> PodRef:
+def container_of(cluster: ClusterRef, pod: Json, wanted: StandaloneSettings) -> PodRef:
     """Return the pod's container with the database. Raise InvalidInput if that is not clear."""
     meta = pod["metadata"]
     names = [str(container["name"]) for container in pod["spec"]["containers"]]
@@ -139,7 +139,7 @@ def container_of(cluster: ClusterRef, pod: Json, wanted: Choice) -> PodRef:
     return PodRef(cluster.namespace, str(meta["name"]), chosen)
 
 
-def password(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str:
+def read_password(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings) -> str:
     """Read the database password from its file or Secret. Return "" if neither is configured."""
     if wanted.secret_file:
         try:
@@ -158,7 +158,7 @@ def password(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str
     return _password_from_secret(context, cluster, wanted)
 
 
-def _password_from_secret(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str:
+def _password_from_secret(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings) -> str:
     try:
         secret = context.kubernetes.get(SECRETS, cluster.namespace, wanted.secret_name)
     except ApiNotFound as error:

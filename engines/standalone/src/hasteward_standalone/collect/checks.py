@@ -5,25 +5,17 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterator
 
-from hasteward import (
-    Check,
-    ClusterRef,
-    EngineContext,
-    HastewardError,
-    Place,
-    Verdict,
-    check_programs,
-)
+from hasteward import Check, CheckStatus, ClusterRef, EngineContext, HastewardError, Place, check_programs
 from hasteward_sql import mysql
 from hasteward_sql.postgresql.collect.admission import usual_role_hosts
-from hasteward_sql.postgresql.collect.checks import restore_checks
-from hasteward_sql.postgresql.restore.replay import restricts
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.files import measure
-from hasteward_standalone.collect.primary import find_server
-from hasteward_standalone.collect.servers import mongo_client, mysql_server
-from hasteward_standalone.collect.tar import find_tar
-from hasteward_standalone.facts import Choice, choice
+from hasteward_sql.postgresql.collect.doctor_checks import restore_checks
+from hasteward_sql.postgresql.restore.scripts.replay import supports_restrict
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.connection.primary import find_server
+from hasteward_standalone.collect.connection.servers import mongo_client, mysql_server
+from hasteward_standalone.collect.files.shell import measure
+from hasteward_standalone.collect.files.tar import find_tar
+from hasteward_standalone.facts import StandaloneSettings, parse_settings
 from hasteward_standalone.resources import DbType
 
 _OBSTACLE_TEXTS = {
@@ -48,11 +40,11 @@ def _until_failure(context: EngineContext, cluster: ClusterRef) -> Iterator[Chec
 
 def _all_checks(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
     """Yield the checks of the login, the client programs and the restore privileges for ``--db-type``."""
-    wanted = choice(context.options)
+    wanted = parse_settings(context.options)
     if wanted.db_type is DbType.POSTGRES:
         yield from _postgresql_checks(context, cluster, wanted)
         return
-    where = place(context, cluster, wanted)
+    where = find_place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
             server = mysql_server(context, cluster, wanted, where)
@@ -60,7 +52,7 @@ def _all_checks(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             yield Check("programs", f"{where} has {server.client} and {server.dumper}")
             yield from mysql.restore_checks(context, server)
         case DbType.MONGO:
-            from hasteward_standalone.collect.mongo.rights import check_restore
+            from hasteward_standalone.collect.mongo.privileges import check_restore
 
             client = mongo_client(context, cluster, wanted, where)
             listing = client.listing(context)
@@ -72,18 +64,20 @@ def _all_checks(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             yield from _directory_checks(context, where, wanted)
 
 
-def _postgresql_checks(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Iterator[Check]:
+def _postgresql_checks(
+    context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings
+) -> Iterator[Check]:
     server = find_server(context, cluster, wanted)
     login = server.login
     yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
     yield check_programs(context, login.place, posixpath.join(login.programs, "pg_dump"))
-    if not restricts(server.client.number):
+    if not supports_restrict(server.client.number):
         text = f"psql {server.client.text} has no \\restrict, so a restore here needs --as-superuser"
-        yield Check("restore", text, Verdict.WARNING, f"install a current psql in {login.place}")
+        yield Check("restore", text, CheckStatus.WARNING, f"install a current psql in {login.place}")
     yield from restore_checks(context, login, usual_role_hosts(login))
 
 
-def _directory_checks(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Check]:
+def _directory_checks(context: EngineContext, where: Place, wanted: StandaloneSettings) -> Iterator[Check]:
     """Check that each directory can be backed up, and whether GNU tar is installed."""
     obstacles = {folder: measure(context, where, folder).obstacle for folder in wanted.path}
     all_empty = set(obstacles.values()) == {"empty"}
@@ -93,10 +87,10 @@ def _directory_checks(context: EngineContext, where: Place, wanted: Choice) -> I
         if not obstacle or (is_tolerable and folder in wanted.may_be_empty):
             yield Check("database", f"directory {folder} in {where} can be read")
         else:
-            status = Verdict.WARNING if is_tolerable else Verdict.PROBLEM
+            status = CheckStatus.WARNING if is_tolerable else CheckStatus.PROBLEM
             yield Check("database", f"directory {folder} in {where} {_OBSTACLE_TEXTS[obstacle]}", status)
     if find_tar(context, where).gnu:
         yield Check("programs", f"{where} has GNU tar")
     else:
         lost = "does not save ACLs, extended attributes, capabilities or sparse files"
-        yield Check("programs", f"the tar in {where} {lost}", Verdict.WARNING, "install GNU tar there")
+        yield Check("programs", f"the tar in {where} {lost}", CheckStatus.WARNING, "install GNU tar there")

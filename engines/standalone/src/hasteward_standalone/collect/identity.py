@@ -14,19 +14,19 @@ from hasteward import (
     short,
 )
 from hasteward_sql.postgresql.collect.identity import read_identity as read_postgresql
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.primary import find_server
-from hasteward_standalone.collect.servers import mysql_server
-from hasteward_standalone.facts import choice
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.connection.primary import find_server
+from hasteward_standalone.collect.connection.servers import mysql_server
+from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.resources import DbType
 
 #: the StatefulSet's UID is stable; that of a pod or of a Deployment's ReplicaSet changes
-SET = "statefulset-uid"
+STATEFUL_SET_UID = "statefulset-uid"
 
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     """Read the identifiers. None for directories and MongoDB, which have none."""
-    wanted = choice(context.options, some_paths=True)
+    wanted = parse_settings(context.options, some_paths=True)
     if wanted.db_type in {DbType.FILES, DbType.MONGO}:
         return None
     context = short(context)
@@ -35,9 +35,9 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
         where = login.place
         identity = read_postgresql(context, login)
     else:
-        from hasteward_sql.mysql.identity import read_identity as read_mysql
+        from hasteward_sql.mysql.collect.identity import read_identity as read_mysql
 
-        where = place(context, cluster, wanted)
+        where = find_place(context, cluster, wanted)
         identity = read_mysql(context, mysql_server(context, cluster, wanted, where))
     if wanted.db_host:
         return identity  # one pod with client programs may serve many servers
@@ -54,5 +54,5 @@ def _stateful_set_identifier(context: EngineContext, where: Place) -> dict[str, 
     for pod in pods:
         for owner in pod["metadata"].get("ownerReferences") or ():
             if pod["metadata"]["name"] == where.name and owner.get("kind") == "StatefulSet":
-                return {SET: str(owner["uid"])}
+                return {STATEFUL_SET_UID: str(owner["uid"])}
     return {}

@@ -21,9 +21,9 @@ from hasteward import (
 )
 from hasteward_sql.mysql.scratch import MYSQL
 from hasteward_sql.postgresql.scratch import POSTGRESQL
-from hasteward_standalone.collect import container_of, is_running, place, selected_pods
+from hasteward_standalone.collect import container_of, find_place, is_running, selected_pods
 from hasteward_standalone.drill.files import FILES
-from hasteward_standalone.facts import Choice, check_superuser, choice
+from hasteward_standalone.facts import StandaloneSettings, check_superuser, parse_settings
 from hasteward_standalone.resources import DbType
 
 _KINDS: Final = {
@@ -42,7 +42,7 @@ def drill(
     It runs on this machine with ``--via`` or ``--programs`` and for a restic tree, and otherwise in a pod
     that is modelled on the database's pod.
     """
-    wanted = choice(context.options)
+    wanted = parse_settings(context.options)
     if wanted.db_type is DbType.MONGO:
         from hasteward_standalone.drill.mongo import MONGO
 
@@ -56,7 +56,7 @@ def drill(
         pods = selected_pods(context, cluster, wanted.selector)
         where: Place = _any_member(cluster, wanted, pods)
     else:
-        where = place(context, cluster, wanted)
+        where = find_place(context, cluster, wanted)
         pods = context.kubernetes.list(PODS, cluster.namespace)
     assert isinstance(where, PodRef)  # noqa: S101  a host was handled above; for the type checker
     model = [pod for pod in pods if pod["metadata"]["name"] == where.name]
@@ -67,7 +67,7 @@ def drill(
     return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=sources, hosts=hosts)
 
 
-def _any_member(cluster: ClusterRef, wanted: Choice, pods: list[Json]) -> PodRef:
+def _any_member(cluster: ClusterRef, wanted: StandaloneSettings, pods: list[Json]) -> PodRef:
     """Return a container with the server's image. No primary is needed, so this works during an outage.
 
     A selector may also match poolers and Jobs, so the pods of StatefulSets come first.

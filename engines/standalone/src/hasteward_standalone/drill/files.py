@@ -21,11 +21,11 @@ from hasteward import (
     ServerKind,
     capture,
 )
-from hasteward_standalone.collect.saved import SQLITE
+from hasteward_standalone.collect.files.backup import SQLITE
 from hasteward_standalone.drill.inventory import TarInventory
-from hasteward_standalone.dump import files as dumping
+from hasteward_standalone.dump.files import run as dumping
 from hasteward_standalone.resources import saved_folders
-from hasteward_standalone.restore import files as restoring
+from hasteward_standalone.restore.files import run as restoring
 
 #: tests whether we can change the owner of files in the folder $1
 _CAN_CHOWN = 'touch "$1/x" && chown 1:1 "$1/x" 2>/dev/null; r=$?; rm -f "$1/x"; exit "$r"'

@@ -14,7 +14,7 @@ from threading import Thread
 from typing import IO
 
 from hasteward import DumpObject
-from hasteward_standalone.collect.saved import SQLITE
+from hasteward_standalone.collect.files.backup import SQLITE
 from hasteward_standalone.plan import sidecars_of
 
 _CHUNK_BYTES = 1024 * 1024

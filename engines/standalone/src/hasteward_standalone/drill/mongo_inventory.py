@@ -10,7 +10,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from hasteward import DumpObject
-from hasteward_standalone.collect.mongo.archive import ACCOUNTS, OPLOG, Documents, Name, Prelude, Reader
+from hasteward_standalone.collect.mongo.archive import (
+    ACCOUNTS,
+    OPLOG,
+    ArchiveReader,
+    CollectionName,
+    Documents,
+    Prelude,
+)
 from hasteward_standalone.collect.mongo.journal import is_live
 from hasteward_standalone.collect.mongo.oplog import Operation, entries_of, key_of, operations
 
@@ -30,15 +37,15 @@ class Changes:
     """
 
     expected: bool = False
-    documents: set[tuple[Name, int]] = field(default_factory=set)
-    collections: set[Name] = field(default_factory=set)
+    documents: set[tuple[CollectionName, int]] = field(default_factory=set)
+    collections: set[CollectionName] = field(default_factory=set)
 
     def note(self, operation: Operation) -> None:
         """Record the collection, view or document that an oplog write changes, so that it is not compared."""
         if operation.key is None:
             self.collections.add(operation.name.owner)
         elif operation.name.collection == "system.views":
-            self.collections.add(Name.of(operation.body.get("_id", "")))
+            self.collections.add(CollectionName.of(operation.body.get("_id", "")))
         else:
             self.documents.add((operation.name.owner, hash(operation.key)))
 
@@ -50,9 +57,9 @@ class ArchiveInventory:
 
     def __init__(self, changes: Changes) -> None:
         self._changes = changes
-        self._reader = Reader()
-        self._definitions: dict[Name, dict[str, DumpObject]] = {}
-        self._numbers: dict[Name, int] = {}
+        self._reader = ArchiveReader()
+        self._definitions: dict[CollectionName, dict[str, DumpObject]] = {}
+        self._numbers: dict[CollectionName, int] = {}
         self._rows = tempfile.TemporaryFile()  # noqa: SIM115  closed with this object
         weakref.finalize(self, self._rows.close)
 

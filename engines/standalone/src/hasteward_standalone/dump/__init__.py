@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, InvalidInput
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.primary import find_server
-from hasteward_standalone.collect.servers import mongo_client, mysql_server
-from hasteward_standalone.facts import choice
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.connection.primary import find_server
+from hasteward_standalone.collect.connection.servers import mongo_client, mysql_server
+from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.resources import DbType
 
 
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:
     """Find the container, log in, and write every section to `sink`."""
-    wanted = choice(context.options)
+    wanted = parse_settings(context.options)
     if options.instance is not None:
         raise InvalidInput(
             "-i selects a member of a cluster, and a standalone database has none", code="member.unknown"
@@ -24,11 +24,11 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         if wanted.primary_only:
             postgres.refuse_standby(context, postgres_server)
         return postgres.dump(context, cluster, postgres_server, sink, options)
-    where = place(context, cluster, wanted)
+    where = find_place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
             from hasteward_sql import mysql
-            from hasteward_sql.mysql.gaps import report_staleness
+            from hasteward_sql.mysql.dump.gaps import report_staleness
 
             server = mysql_server(context, cluster, wanted, where)
             report_staleness(context, server)
@@ -43,7 +43,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
                 binlog_lock=wanted.binlog_lock,
             )
         case DbType.FILES:
-            from hasteward_standalone.dump import files
+            from hasteward_standalone.dump.files import run as files
 
             return files.dump(
                 context,

@@ -31,21 +31,29 @@ from hasteward import (
 )
 from hasteward_sql import SIZED
 from hasteward_sql.gaps import LAG_SECONDS, or_without_database, stale
-from hasteward_standalone.collect.mongo.archive import OPLOG, Documents, Kind, Name, Piece, Prelude, Writer
+from hasteward_standalone.collect.mongo.archive import (
+    OPLOG,
+    ArchiveWriter,
+    CollectionKind,
+    CollectionName,
+    Documents,
+    Piece,
+    Prelude,
+)
 from hasteward_standalone.collect.mongo.client import Client
 from hasteward_standalone.collect.mongo.journal import (
     Phase,
-    State,
+    ServerState,
     databases_of,
     is_live,
     is_ours,
     read_state,
-    refuse_unfinished,
-    require_none,
+    require_no_foreign_restore,
+    unfinished_run_error,
 )
 from hasteward_standalone.collect.mongo.lock import require_free
 from hasteward_standalone.collect.mongo.oplog import entries_of, operations
-from hasteward_standalone.collect.mongo.rights import check_restore
+from hasteward_standalone.collect.mongo.privileges import check_restore
 from hasteward_standalone.collect.mongo.selection import Selector, matches
 
 #: why mongodump refuses --oplog
@@ -67,7 +75,7 @@ def dump(
     selection = options.selection
     databases = _selected_databases(context, listing, selection)
     _require_settled(context, client, state, selection)
-    require_none(state.foreign_swaps, databases)
+    require_no_foreign_restore(state.foreign_swaps, databases)
     if not databases:
         raise Refused(
             f"the server in {client} has no collection of a user: a backup of it would hide a data loss",
@@ -119,13 +127,15 @@ def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
     return False
 
 
-def _require_settled(context: EngineContext, client: Client, state: State, selection: Selection) -> None:
+def _require_settled(
+    context: EngineContext, client: Client, state: ServerState, selection: Selection
+) -> None:
     """Raise Refused if a restore is at work in the selection, or has left half a swap."""
     for record in state.open_runs:
         if any(map(selection.holds, record.databases)):
             require_free(context, client, state.listing)
             if record.phase is Phase.SWAPPING:
-                raise refuse_unfinished(record, client)
+                raise unfinished_run_error(record, client)
 
 
 def _selected_databases(context: EngineContext, listing: Prelude, selection: Selection) -> list[str]:
@@ -145,7 +155,7 @@ def _selected_databases(context: EngineContext, listing: Prelude, selection: Sel
     with_documents = [
         collection.name
         for collection in listing.collections
-        if collection.name.database in chosen and collection.kind is not Kind.VIEW
+        if collection.name.database in chosen and collection.kind is not CollectionKind.VIEW
     ]
     known = {collection.name.database for collection in listing.collections}
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in known]
@@ -163,7 +173,7 @@ def _database_option(listing: Prelude, selection: Selection) -> list[str]:
     return [f"--db={selection.databases[0]}"] if single else []
 
 
-def _restore_fingerprint(state: State) -> tuple[int, set[Name]]:
+def _restore_fingerprint(state: ServerState) -> tuple[int, set[CollectionName]]:
     """Return a value that every restore and undo changes: the journal's length and hasteward's collections.
 
     A login that cannot read the journal still sees the names of the collections.
@@ -193,7 +203,7 @@ def write(
 
     Report a gap if the oplog shows that this member lags behind.
     """
-    writer = Writer()
+    writer = ArchiveWriter()
     digest = hashlib.sha256()
     contents = _CatalogBuilder()
     selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data)
@@ -229,8 +239,8 @@ class _CatalogBuilder:
     """Collects the catalog of a dump: the size of each collection, and the databases written meanwhile."""
 
     def __init__(self) -> None:
-        self._sizes: Counter[Name] = Counter()
-        self._views: set[Name] = set()
+        self._sizes: Counter[CollectionName] = Counter()
+        self._views: set[CollectionName] = set()
         self._written: set[str] = set()
         self._is_first_entry = True
         #: the time of the last entry of the oplog
@@ -255,7 +265,7 @@ class _CatalogBuilder:
         if isinstance(piece, Prelude):
             self._sizes.update({collection.name: 0 for collection in piece.collections})
             self._views = {
-                collection.name for collection in piece.collections if collection.kind is Kind.VIEW
+                collection.name for collection in piece.collections if collection.kind is CollectionKind.VIEW
             }
         elif isinstance(piece, Documents) and piece.name != OPLOG:
             self._sizes[piece.name] += sum(map(len, piece.documents))

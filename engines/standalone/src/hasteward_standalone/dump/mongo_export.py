@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from hasteward import DumpSink, ExportOptions, InvalidInput, RestoreSource, some_of
-from hasteward_standalone.collect.mongo.archive import Prelude, Reader, Writer
+from hasteward_standalone.collect.mongo.archive import ArchiveReader, ArchiveWriter, Prelude
 from hasteward_standalone.collect.mongo.selection import Selector, saved_databases
 
 
@@ -16,8 +16,8 @@ def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> boo
     """
     if not options:
         return False
-    reader = Reader()
-    writer = Writer()
+    reader = ArchiveReader()
+    writer = ArchiveWriter()
     selector = Selector(
         lambda name: name.database in options.databases and options.table in {"", name.collection}
     )

@@ -7,9 +7,9 @@ from functools import partial
 from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison
 from hasteward_sql import mysql
 from hasteward_sql.mysql.comparison.compare import compare_backups, compare_with_server, without_position
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mysql_server
-from hasteward_standalone.facts import choice
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.connection.servers import mysql_server
+from hasteward_standalone.facts import parse_settings
 
 
 def compare_rows(
@@ -18,7 +18,7 @@ def compare_rows(
     """Compare a snapshot's rows with the second snapshot if one is given, and otherwise with the server."""
     if options.against is not None:
         return compare_backups(context, source, options)
-    wanted = choice(context.options)
-    server = mysql_server(context, cluster, wanted, place(context, cluster, wanted))
+    wanted = parse_settings(context.options)
+    server = mysql_server(context, cluster, wanted, find_place(context, cluster, wanted))
     dump = partial(mysql.dump, context, cluster, without_position(server))
     return compare_with_server(context, server, source, options, dump)

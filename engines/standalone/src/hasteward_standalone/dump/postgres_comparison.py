@@ -5,9 +5,9 @@ from __future__ import annotations
 from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.comparison.compare import compare_snapshots, compare_with_live
-from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.connection.primary import find_server
 from hasteward_standalone.dump.postgres import source_of
-from hasteward_standalone.facts import choice
+from hasteward_standalone.facts import parse_settings
 
 
 def compare_rows(
@@ -16,7 +16,7 @@ def compare_rows(
     """Compare with the second snapshot, or with the server; of several members, that is the primary."""
     if options.against is not None:
         return compare_snapshots(context, _configured_login(context), source, options)
-    server = find_server(context, cluster, choice(context.options))
+    server = find_server(context, cluster, parse_settings(context.options))
     return compare_with_live(context, source_of(context, server), source, options)
 
 
@@ -24,7 +24,7 @@ def _configured_login(context: EngineContext) -> Login | None:
     """Return the login as far as the options give it, or None if a server would have to be asked."""
     if context.via is None or not context.options.get("db_type"):
         return None
-    wanted = choice(context.options)
+    wanted = parse_settings(context.options)
     if wanted.has_host_list:
         return None
     return Login(context.via, wanted.user, address=wanted.address)

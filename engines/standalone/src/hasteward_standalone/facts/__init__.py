@@ -13,17 +13,17 @@ from hasteward import InvalidInput, Value
 from hasteward_sql.address import Address, Tls
 from hasteward_standalone.facts.members import HOST, PORTS, check_selector, parse_hosts
 from hasteward_standalone.facts.patterns import check_patterns
-from hasteward_standalone.resources import USERS, DbType, db_type, folder
+from hasteward_standalone.resources import DEFAULT_USERS, DbType, db_type, folder_name
 
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
 _FILE_OPTIONS = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
 #: these have no point-in-time recovery
-WITHOUT_LOGS = frozenset({DbType.FILES, DbType.MONGO})
+WITHOUT_RECOVERY = frozenset({DbType.FILES, DbType.MONGO})
 
 
-class Choice(BaseModel):
+class StandaloneSettings(BaseModel):
     """The engine's validated options: what to save and how to log in. They never hold the password itself."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
@@ -56,7 +56,7 @@ class Choice(BaseModel):
     @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod
     def _strip_trailing_slashes(cls, paths: tuple[str, ...]) -> tuple[str, ...]:
-        return tuple(map(folder, paths))
+        return tuple(map(folder_name, paths))
 
     @model_validator(mode="after")
     def _check_combination(self) -> Self:
@@ -160,7 +160,7 @@ class Choice(BaseModel):
 
         A single directory goes to ``--into`` itself. Several go below it, each with its full path.
         """
-        into = folder(self.into or "")
+        into = folder_name(self.into or "")
         is_single = bool(into) and len(self.path) == 1
         return {path: into if is_single else into + path for path in self.path}
 
@@ -173,10 +173,10 @@ class Choice(BaseModel):
     @property
     def user(self) -> str:
         """The database user to log in as."""
-        return self.db_user or USERS[self.db_type]
+        return self.db_user or DEFAULT_USERS[self.db_type]
 
 
-def check_superuser(wanted: Choice, *, as_superuser: bool) -> None:
+def check_superuser(wanted: StandaloneSettings, *, as_superuser: bool) -> None:
     """Raise InvalidInput for --as-superuser with a database that does not support it."""
     if as_superuser and wanted.db_type is not DbType.POSTGRES:
         raise InvalidInput(
@@ -184,7 +184,7 @@ def check_superuser(wanted: Choice, *, as_superuser: bool) -> None:
         )
 
 
-def choice(options: Mapping[str, Value], *, some_paths: bool = False) -> Choice:
+def parse_settings(options: Mapping[str, Value], *, some_paths: bool = False) -> StandaloneSettings:
     """Parse the options. Raise InvalidInput with every error.
 
     With `some_paths`, ``--path`` may name a part of the cluster, so exclusions are not checked against it.
@@ -192,7 +192,7 @@ def choice(options: Mapping[str, Value], *, some_paths: bool = False) -> Choice:
     db_type(options)
     given = {name: value for name, value in options.items() if value is not None}
     try:
-        wanted = Choice.model_validate(given)
+        wanted = StandaloneSettings.model_validate(given)
     except ValidationError as error:
         reasons = "; ".join(str(problem["msg"]).removeprefix("Value error, ") for problem in error.errors())
         raise InvalidInput(reasons, code="option.invalid") from None

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 
 from hasteward import Container, ContainerUse, InvalidInput, Value
-from hasteward_standalone.facts import choice
-from hasteward_standalone.resources import USERS, DbType
+from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.resources import DEFAULT_USERS, DbType
 
 #: Variables that the official images set themselves, so images that are built on them have them too. Login
 #: variables prove nothing: an application has them as well.
@@ -34,7 +34,7 @@ _MYSQL = (
     ("MARIADB_USER", "MARIADB_PASSWORD"),
     ("MYSQL_USER", "MYSQL_PASSWORD"),
 )
-RANDOM = ("MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD")
+RANDOM_PASSWORD_VARIABLES = ("MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD")
 #: the variables for a user and its password; without the first, it is the usual superuser
 LOGINS = {
     DbType.POSTGRES: (("POSTGRES_USER", "POSTGRES_PASSWORD"),),
@@ -83,7 +83,7 @@ def use_of(container: Container) -> ContainerUse | None:
         "exclude_path": patterns,
         "may_be_empty": container.items("may-be-empty"),
     }
-    choice(options)  # only to validate them
+    parse_settings(options)  # only to validate them
     # only root can read every file, and give it its owner back
     user = "0" if kind is DbType.FILES else ""
     return ContainerUse(
@@ -119,7 +119,7 @@ def login_variables(kind: DbType) -> list[str]:
     names = []
     for user_variables, password_variables in (*LOGINS[kind], *_BITNAMI[kind]):
         names += user_variables.split() + password_variables.split()
-    return [*dict.fromkeys(names), *RANDOM, _BITNAMI_MARKER]
+    return [*dict.fromkeys(names), *RANDOM_PASSWORD_VARIABLES, _BITNAMI_MARKER]
 
 
 def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str, str]:
@@ -130,16 +130,16 @@ def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str
     """
     bitnami_logins = _BITNAMI[kind] if variables.get(_BITNAMI_MARKER) else ()
     for user_variables, password_variables in bitnami_logins:
-        name = _first_value(variables, user_variables) or USERS[kind]
+        name = _first_value(variables, user_variables) or DEFAULT_USERS[kind]
         password = _first_value(variables, password_variables)
         if password and user in {"", name}:
             return name, password
     logins = [
-        (variables.get(user_variable) or USERS[kind], variables.get(password_variable, ""))
+        (variables.get(user_variable) or DEFAULT_USERS[kind], variables.get(password_variable, ""))
         for user_variable, password_variable in LOGINS[kind]
     ]
     superuser, _ = logins[0]
-    takes_any_user = not user and any(variables.get(name) for name in RANDOM)
+    takes_any_user = not user and any(variables.get(name) for name in RANDOM_PASSWORD_VARIABLES)
     for name, password in logins:
         if password and (takes_any_user or name == (user or superuser)):
             return name, password

@@ -15,7 +15,7 @@ _KEPT = re.compile(rf"\.hasteward-old-{_JOB}(-\d+)?(-failed)?")
 
 
 @dataclass(frozen=True, slots=True)
-class Folder:
+class RestoreFolder:
     """A folder in which a restore has staged new files or kept replaced files.
 
     Without a `run`, its content is incomplete and cannot be put back. If an undo made the folder, `undoes` is
@@ -43,11 +43,11 @@ class Traces:
     #: the run that wrote the record
     writer: str = ""
     #: the folders with replaced files
-    kept: tuple[Folder, ...] = ()
+    kept: tuple[RestoreFolder, ...] = ()
     #: the folders with extracted files that were not moved in
-    leftovers: tuple[Folder, ...] = ()
+    leftovers: tuple[RestoreFolder, ...] = ()
     #: during an unfinished swap, the folder for the old entries
-    half: Folder | None = None
+    half: RestoreFolder | None = None
     #: during an unfinished swap, the name of the folder with the new entries
     source: str = ""
     #: the names of the lock files that are held
@@ -78,16 +78,18 @@ class Traces:
                 case "lock", _:
                     traces = replace(traces, running=(*traces.running, rest))
                 case "new", [name]:
-                    leftovers.append(Folder(name, "".join(re.findall(rf"{_JOB}-(.+)", name))))
+                    leftovers.append(RestoreFolder(name, "".join(re.findall(rf"{_JOB}-(.+)", name))))
                 case "closed", [name] if _KEPT.fullmatch(name):
-                    kept[name] = Folder(name, traces.run_at(Folder(name).job) or name, closed=True)
+                    kept[name] = RestoreFolder(
+                        name, traces.run_at(RestoreFolder(name).job) or name, closed=True
+                    )
                 case "kept", [name, *mark] if _KEPT.fullmatch(name):
                     kept[name] = _folder_from_mark(name, mark)
                 case "half", [_, source, name, *mark]:
-                    kept[name] = _folder_from_mark(name, mark, kept.get(source, Folder("")).run)
+                    kept[name] = _folder_from_mark(name, mark, kept.get(source, RestoreFolder("")).run)
                     traces = replace(traces, half=kept[name], source=source)
                 case "half", _:
-                    traces = replace(traces, half=Folder("", NOT_KNOWN))
+                    traces = replace(traces, half=RestoreFolder("", NOT_KNOWN))
                 case _:
                     pass  # not a name of ours
         return replace(traces, kept=tuple(kept.values()), leftovers=tuple(leftovers))
@@ -115,12 +117,12 @@ class Traces:
         entries = reversed(Restores.read(self.stored).entries)
         return next((entry.run for entry in entries if entry.when == job and entry.live), "")
 
-    def of(self, run: str) -> Folder | None:
+    def of(self, run: str) -> RestoreFolder | None:
         """Return the folder with the files that `run` has replaced, or None."""
         return next((folder for folder in self.kept if run and folder.run == run), None)
 
 
-def _folder_from_mark(name: str, mark: list[str], source_run: str = "") -> Folder:
+def _folder_from_mark(name: str, mark: list[str], source_run: str = "") -> RestoreFolder:
     """Return the kept folder `name` with the run from its mark: ``RUN restore`` or ``RUN undo UNDONE_RUN``.
 
     If an undo's mark does not name the undone run, `source_run` is used. Without a valid mark, there is no
@@ -128,8 +130,8 @@ def _folder_from_mark(name: str, mark: list[str], source_run: str = "") -> Folde
     """
     match mark:
         case [run, "restore"]:
-            return Folder(name, run)
+            return RestoreFolder(name, run)
         case [run, "undo", *undoes]:  # 0.1.0 did not write which run
-            return Folder(name, run, " ".join(undoes) or source_run or NOT_KNOWN)
+            return RestoreFolder(name, run, " ".join(undoes) or source_run or NOT_KNOWN)
         case _:
-            return Folder(name)
+            return RestoreFolder(name)

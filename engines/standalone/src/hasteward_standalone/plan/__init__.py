@@ -19,7 +19,7 @@ Listing = Mapping[str, bool]
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class FileSelection:
     """What to restore of a directory: what matches `include`, or everything, except what matches `exclude`.
 
     `databases` are its SQLite databases.
@@ -43,7 +43,7 @@ class Wanted:
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class SwapScope:
     """The `paths` that a swap exchanges, if it does not exchange the whole directory.
 
     In the directories listed in `complete` ("" is the top), every entry is exchanged unless it matches
@@ -61,7 +61,7 @@ class Scope:
         """Whether only selected paths are swapped, as opposed to everything that is not excluded."""
         return "" not in self.complete
 
-    def within(self, below: str, parts: Collection[str]) -> Scope:
+    def within(self, below: str, parts: Collection[str]) -> SwapScope:
         """Return the share of this scope that falls to the part `below`, relative to that part.
 
         `parts` are the directories that each have their own swap, such as volumes. The parts directly
@@ -69,7 +69,7 @@ class Scope:
         """
 
         def innermost_part(path: str) -> str:
-            return next((part for part in (path, *above(path)) if part in parts), "")
+            return next((part for part in (path, *ancestors(path)) if part in parts), "")
 
         def share(paths: Iterable[str]) -> tuple[str, ...]:
             """Return the paths that belong to the part `below`, relative to it."""
@@ -77,7 +77,9 @@ class Scope:
             return tuple(path.removeprefix(below).removeprefix("/") for path in own)
 
         inner_parts = Patterns.exactly(part for part in parts if part and parent(part) == below)
-        return Scope(share(self.paths), share(self.complete), (*self.exclude, *inner_parts.relative), below)
+        return SwapScope(
+            share(self.paths), share(self.complete), (*self.exclude, *inner_parts.relative), below
+        )
 
 
 def with_sidecar_names(*listings: Listing) -> list[str]:
@@ -98,7 +100,7 @@ def sidecars_of(databases: Iterable[str]) -> dict[str, str]:
     return sidecars
 
 
-def selected(wanted: Wanted, extracted: Listing) -> dict[str, bool]:
+def entries_to_restore(wanted: FileSelection, extracted: Listing) -> dict[str, bool]:
     """Return the extracted entries that are to be restored, with their parent directories.
 
     A SQLite database brings its sidecars, even if they are excluded: they exist only if it was saved as plain
@@ -110,9 +112,9 @@ def selected(wanted: Wanted, extracted: Listing) -> dict[str, bool]:
     return {path: is_directory for path, is_directory in extracted.items() if path in paths}
 
 
-def replaced(
-    wanted: Wanted, live: Listing, saved: Listing, *, parts: Collection[str], left: Collection[str]
-) -> Scope | None:
+def swap_scope(
+    wanted: FileSelection, live: Listing, saved: Listing, *, parts: Collection[str], left: Collection[str]
+) -> SwapScope | None:
     """Return the entries that a restore moves out of `live` and in from `saved`; None if it moves them all.
 
     A directory that holds something that stays is *entered*: it stays too, and its entries are replaced one
@@ -145,7 +147,7 @@ def replaced(
     sidecars = sidecars_of(wanted.databases)
     paths = (paths - sidecars.keys()) | {sidecar for sidecar, path in sidecars.items() if path in paths}
     complete = (path for path in entered if (wanted.includes(path) if path else not wanted.include))
-    return Scope(tuple(sorted(paths)), tuple(sorted(complete)), exclude.relative)
+    return SwapScope(tuple(sorted(paths)), tuple(sorted(complete)), exclude.relative)
 
 
 def parent(path: str) -> str:
@@ -153,7 +155,7 @@ def parent(path: str) -> str:
     return path.rpartition("/")[0]
 
 
-def above(path: str) -> Iterator[str]:
+def ancestors(path: str) -> Iterator[str]:
     """Yield the directories above a relative path, nearest first."""
     while path := parent(path):
         yield path
@@ -163,5 +165,5 @@ def all_ancestors(paths: Iterable[str]) -> set[str]:
     """Return every directory that is above any of these relative paths."""
     directories: set[str] = set()
     for path in paths:
-        directories.update(above(path))
+        directories.update(ancestors(path))
     return directories

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from hasteward import KeptBy, Refused, last_restore
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.facts.traces import Folder, Traces
-from hasteward_standalone.plan import SIDECARS, Listing, Scope, all_ancestors, parent
+from hasteward_standalone.facts.traces import RestoreFolder, Traces
+from hasteward_standalone.plan import SIDECARS, Listing, SwapScope, all_ancestors, parent
 
 
-def interrupted(directories: Collection[Traces]) -> str:
+def interrupted_restore(directories: Collection[Traces]) -> str:
     """Return the restore that was interrupted, or whose undo was; "" if there is none.
 
     A run may have stopped in the middle of one directory's swap, or between two directories.
@@ -32,15 +32,15 @@ def interrupted(directories: Collection[Traces]) -> str:
     return ""
 
 
-def all_leftovers(directories: Collection[Traces]) -> list[Folder]:
+def all_leftovers(directories: Collection[Traces]) -> list[RestoreFolder]:
     """Return the folders of all directories in which unfinished restores have staged files."""
-    folders: list[Folder] = []
+    folders: list[RestoreFolder] = []
     for traces in directories:
         folders += traces.leftovers
     return folders
 
 
-def _complete_kept_folders(directories: Collection[Traces]) -> list[Folder]:
+def _complete_kept_folders(directories: Collection[Traces]) -> list[RestoreFolder]:
     """Return the folders with replaced files that can be put back, which are marked with their run."""
     folders = []
     for traces in directories:
@@ -63,7 +63,7 @@ def _newest_runs(directories: Collection[Traces]) -> list[str]:
     return sorted(last)
 
 
-def last_of(directories: Mapping[str, Traces]) -> str:
+def last_common_restore(directories: Mapping[str, Traces]) -> str:
     """Return the restore that an undo without a run id reverts; "" if there is nothing to undo.
 
     Each directory has its own record. Raise Refused if the directories have no last restore in common, or if
@@ -108,7 +108,7 @@ def _require_kept_everywhere(directories: Mapping[str, Traces], run: str) -> Non
             )
 
 
-def put_back(scope: Scope, live: Listing, kept: Listing, staying: Collection[str]) -> Scope:
+def undo_scope(scope: SwapScope, live: Listing, kept: Listing, staying: Collection[str]) -> SwapScope:
     """Return the entries that an undo exchanges, given the `scope` of its restore.
 
     These are the restore's entries, plus what has appeared since in directories that it replaced completely.

@@ -11,10 +11,10 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
 )
-from hasteward_standalone.collect import place
-from hasteward_standalone.collect.primary import find_server
-from hasteward_standalone.collect.servers import mongo_client, mysql_server
-from hasteward_standalone.facts import check_superuser, choice
+from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.connection.primary import find_server
+from hasteward_standalone.collect.connection.servers import mongo_client, mysql_server
+from hasteward_standalone.facts import check_superuser, parse_settings
 from hasteward_standalone.facts.patterns import check_patterns
 from hasteward_standalone.resources import DbType, saved_folders
 
@@ -23,7 +23,7 @@ def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
     """Find the container, log in, restore beside the live data, and swap."""
-    wanted = choice(context.options, some_paths=True)
+    wanted = parse_settings(context.options, some_paths=True)
     check_superuser(wanted, as_superuser=options.as_superuser)
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_standalone.restore import postgres
@@ -31,10 +31,10 @@ def restore(
         databases = context.databases or tuple(source.manifest.catalog.get("databases", ()))
         postgres_server = find_server(replace(context, databases=databases), cluster, wanted)
         return postgres.restore(context, cluster, postgres_server, source, options)
-    where = place(context, cluster, wanted)
+    where = find_place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
-            from hasteward_standalone.restore import files
+            from hasteward_standalone.restore.files import run as files
 
             folders = sorted({*wanted.path, *saved_folders(source.manifest)})
             check_patterns("--exclude-path", wanted.exclude_path, folders)

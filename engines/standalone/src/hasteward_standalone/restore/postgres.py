@@ -22,7 +22,7 @@ from hasteward_sql.postgresql.collect.role import read_role
 from hasteward_sql.postgresql.collect.server import Server, state_of
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
-from hasteward_sql.postgresql.restore.target import Destination, Item, Texts
+from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, Texts
 
 
 def restore(
@@ -113,7 +113,7 @@ def _check_unchanged(before: Server, context: EngineContext) -> None:
 
 
 def _check_space(
-    context: EngineContext, server: Server, items: Sequence[Item], wal_growth: int, *, force: bool
+    context: EngineContext, server: Server, items: Sequence[DatabaseRestore], wal_growth: int, *, force: bool
 ) -> list[str]:
     """Raise Refused unless the restored data and its WAL fit beside the live data. Return notes for the plan.
 

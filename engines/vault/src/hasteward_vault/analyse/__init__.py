@@ -19,9 +19,7 @@ from hasteward import (
     Unread,
     why_not,
 )
-from hasteward_vault.analyse.members import assess, assess_dead, with_bootstrap
-from hasteward_vault.analyse.survival import Survival, bootstrap_candidate, survival
-from hasteward_vault.analyse.verdict import (
+from hasteward_vault.analyse.leadership import (
     CONTACT_SECONDS,
     LAG_ENTRIES,
     PeerMatch,
@@ -35,6 +33,8 @@ from hasteward_vault.analyse.verdict import (
     raft_of,
     status_of,
 )
+from hasteward_vault.analyse.members import assess, assess_dead, with_bootstrap
+from hasteward_vault.analyse.survival import Survival, bootstrap_candidate, survival
 from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, PodFacts, Raft
 from hasteward_vault.facts.formatting import counted
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Absent, Branch, Health, Known, Remediation, Unread
-from hasteward_vault.analyse.verdict import PeerMatch, status_of
+from hasteward_vault.analyse.leadership import PeerMatch, status_of
 from hasteward_vault.evidence import MemberEvidence, Status
 
 

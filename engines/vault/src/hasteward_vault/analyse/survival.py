@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from hasteward import Absent, Known, Unread
-from hasteward_vault.analyse.verdict import Question, Uncertainty, is_peer, status_of
+from hasteward_vault.analyse.leadership import Question, Uncertainty, is_peer, status_of
 from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, RaftLog
 from hasteward_vault.facts.formatting import counted
 

@@ -20,9 +20,9 @@ from hasteward import (
     Unread,
     attempt,
 )
-from hasteward_vault.analyse.verdict import claims_to_lead, leads
-from hasteward_vault.collect.ask import ask
+from hasteward_vault.analyse.leadership import claims_to_lead, leads
 from hasteward_vault.collect.files import with_files
+from hasteward_vault.collect.scripts import ask
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import (
     NO_LIFETIME,
@@ -39,17 +39,17 @@ from hasteward_vault.evidence import (
 from hasteward_vault.facts.answers import (
     document,
     host_of,
+    parse_autopilot,
     parse_kept,
     parse_key_term,
     parse_peers,
     parse_status,
     parse_volume,
-    parse_watched,
 )
 from hasteward_vault.facts.lifetime import parse_lifetime
 from hasteward_vault.facts.objects import (
     choose_set,
-    looks_like_ours,
+    has_chart_label,
     name_of,
     ordinal_of,
     parse_pod,
@@ -92,7 +92,7 @@ def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
     sets = context.kubernetes.list(STATEFUL_SETS, cluster.namespace)
     body = choose_set(sets, cluster.name)
     if body is None:
-        existing = ", ".join(name_of(candidate) for candidate in sets if looks_like_ours(candidate))
+        existing = ", ".join(name_of(candidate) for candidate in sets if has_chart_label(candidate))
         raise InvalidInput(
             f"there is no StatefulSet {cluster.namespace}/{cluster.name}, nor exactly one"
             f" with the label {LABEL_INSTANCE}={cluster.name}",
@@ -217,7 +217,7 @@ def read_raft(
             why = f"the token has expired, was revoked, or has no policy ({token_access.source})"
             return InvalidToken(f"{source}: {error}: {why}")
         return Forbidden(f"{source}: {error}")
-    autopilot = attempt(f"autopilot of {name}", lambda: parse_watched(document(parts["autopilot"])))
+    autopilot = attempt(f"autopilot of {name}", lambda: parse_autopilot(document(parts["autopilot"])))
     key_term = attempt(f"sys/key-status of {name}", lambda: parse_key_term(document(parts["keys"])))
     lifetime = _renew_if_due(context, pod, token_access, parts) if token_access.lasting else NO_LIFETIME
     return Known(Raft(peers, autopilot, key_term, lifetime), source)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from hasteward import Check, ClusterRef, EngineContext, HastewardError, PodRef, Verdict
+from hasteward import Check, CheckStatus, ClusterRef, EngineContext, HastewardError, PodRef
 from hasteward_vault.analyse import analyse, raft_of
 from hasteward_vault.collect import collect
-from hasteward_vault.collect.ask import ask
+from hasteward_vault.collect.scripts import ask
 from hasteward_vault.collect.token import access
 from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry
 from hasteward_vault.facts.shell import CAPABILITIES, TEMPORARY
-from hasteward_vault.facts.token import allowed
+from hasteward_vault.facts.token import check_capabilities
 from hasteward_vault.resources import pod_of
 
 _NO_LEADER = "not checked: no member is proven to lead"
@@ -21,9 +21,9 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
     leader = analyse(evidence).leader
     pod = pod_of(cluster, leader, evidence.stateful_set.container) if leader else None
     if evidence.invalid_token and not leader:
-        return Check("token", evidence.invalid_token, Verdict.PROBLEM, NEW_TOKEN), _check_temporary_folder(
-            context, pod
-        )
+        return Check(
+            "token", evidence.invalid_token, CheckStatus.PROBLEM, NEW_TOKEN
+        ), _check_temporary_folder(context, pod)
     raft = raft_of(evidence.member(leader))
     expiry_warning = expiry(raft.token) if raft else None
     results = [_check_token(context, cluster, pod)]
@@ -38,9 +38,9 @@ def _check_token(context: EngineContext, cluster: ClusterRef, pod: PodRef | None
     try:
         token = access(context, cluster)
         if pod is None:
-            return Check("token", _NO_LEADER, Verdict.SKIPPED)
+            return Check("token", _NO_LEADER, CheckStatus.SKIPPED)
         capabilities = ask(context, pod, CAPABILITIES, access=token)["snapshot"]
-        return allowed(str(token.source), capabilities)
+        return check_capabilities(str(token.source), capabilities)
     except HastewardError as error:
         return Check.failed("token", error)
 
@@ -48,7 +48,7 @@ def _check_token(context: EngineContext, cluster: ClusterRef, pod: PodRef | None
 def _check_temporary_folder(context: EngineContext, pod: PodRef | None) -> Check:
     """Check the server's temporary folder. The server unpacks a snapshot there before it installs it."""
     if pod is None:
-        return Check("temporary", _NO_LEADER, Verdict.SKIPPED)
+        return Check("temporary", _NO_LEADER, CheckStatus.SKIPPED)
     try:
         ask(context, pod, TEMPORARY)
     except HastewardError as error:
@@ -57,7 +57,7 @@ def _check_temporary_folder(context: EngineContext, pod: PodRef | None) -> Check
         return Check(
             "temporary",
             f"no snapshot can be restored: {error.message}",
-            Verdict.PROBLEM,
+            CheckStatus.PROBLEM,
             "mount an emptyDir at /tmp in the server's container, or set TMPDIR to a writable folder",
         )
     return Check("temporary", f"{pod.name} has a writable folder to unpack a snapshot in")

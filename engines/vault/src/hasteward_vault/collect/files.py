@@ -20,9 +20,9 @@ from hasteward import (
     capture,
     short,
 )
-from hasteward_vault.collect.ask import script
+from hasteward_vault.collect.scripts import script
 from hasteward_vault.evidence import Evidence, RaftLog
-from hasteward_vault.facts.bolt import BLOCK, Blocks, Head, head, root
+from hasteward_vault.facts.bolt import BLOCK, Blocks, MetaPage, newest_meta_page, root
 from hasteward_vault.facts.objects import name_of
 from hasteward_vault.facts.raftfiles import LOG, STORE, parse_log
 from hasteward_vault.facts.shell import BLOCKS
@@ -103,10 +103,10 @@ def _cached(blocks: Blocks) -> Blocks:
     return read
 
 
-def _is_unchanged(blocks: Blocks, meta_before: Head) -> bool:
+def _is_unchanged(blocks: Blocks, meta_before: MetaPage) -> bool:
     """Read a BoltDB file's two meta pages again, and return whether `meta_before` is still the newest."""
     meta_pages = blocks(0, 2 * meta_before.page_size // BLOCK)
-    return head(meta_pages) == meta_before
+    return newest_meta_page(meta_pages) == meta_before
 
 
 def _read_blocks(context: EngineContext, pod: PodRef, path: str, first: int, count: int) -> bytes:

@@ -30,7 +30,7 @@ from hasteward import (
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
 from hasteward_vault.collect import collect
-from hasteward_vault.collect.ask import script
+from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.spool import Spool, temporary_spool
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from hasteward import Answer
-from hasteward_vault.evidence import Peer, Status, Volume, Watched
+from hasteward_vault.evidence import AutopilotPeer, Peer, Status, Volume
 
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "µs": 1e-6, "us": 1e-6, "ns": 1e-9}
 #: the column of ``ls -l`` that has the file's size, counted from 0
@@ -24,11 +24,11 @@ def document(answer: Answer) -> Mapping[str, Any]:
     except ValueError:
         body = None
     if not isinstance(body, dict):
-        raise ValueError(said(answer))  # noqa: TRY004  the answer is wrong, not a caller's type
+        raise ValueError(error_message(answer))  # noqa: TRY004  the answer is wrong, not a caller's type
     return body
 
 
-def said(answer: Answer) -> str:
+def error_message(answer: Answer) -> str:
     """Return the CLI's error message on one line.
 
     That is the errors that it lists, like ``* permission denied``, or else its whole output.
@@ -75,11 +75,11 @@ def parse_peers(body: Mapping[str, Any]) -> tuple[Peer, ...]:
     )
 
 
-def parse_watched(body: Mapping[str, Any]) -> tuple[Watched, ...]:
+def parse_autopilot(body: Mapping[str, Any]) -> tuple[AutopilotPeer, ...]:
     """Parse ``sys/storage/raft/autopilot/state``."""
     rows = body["data"]["servers"]
     return tuple(
-        Watched(
+        AutopilotPeer(
             id=str(row["id"]),
             healthy=bool(row["healthy"]),
             alive=row.get("node_status") == "alive",
@@ -129,7 +129,7 @@ def parse_volume(answer: Answer) -> Volume:
     The three numbers before the percentage are the total, used and free KiB.
     """
     if answer.exit_status != 0:
-        raise ValueError(said(answer))
+        raise ValueError(error_message(answer))
     words = answer.text.splitlines()[-1].split()
     percent_column = next((index for index, word in enumerate(words) if word.endswith("%")), 0)
     numbers = words[max(0, percent_column - 3) : percent_column]

@@ -34,7 +34,7 @@ class BoltError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class MetaPage:
     """The newest meta page. `write` is its transaction id: unchanged means that nothing was written."""
 
     page_size: int
@@ -57,7 +57,7 @@ class _LeafRow(NamedTuple):
     value: bytes
 
 
-def head(file_start: bytes) -> Head:
+def newest_meta_page(file_start: bytes) -> MetaPage:
     """Return the newest valid meta page. `file_start` is the beginning of the file, at least two pages."""
     candidates = [_parse_meta(file_start, offset) for offset in _meta_offsets(file_start)]
     valid = [meta for meta in candidates if meta is not None]
@@ -74,7 +74,7 @@ def _meta_offsets(file_start: bytes) -> Iterator[int]:
         offset = max(offset * 2, BLOCK)
 
 
-def _parse_meta(file_start: bytes, offset: int) -> Head | None:
+def _parse_meta(file_start: bytes, offset: int) -> MetaPage | None:
     """Parse the BoltDB meta page at `offset`; return None if there is no valid one."""
     begin = offset + _PAGE_HEADER.size
     if len(file_start) < begin + _META.size + _CHECKSUM.size:
@@ -84,7 +84,7 @@ def _parse_meta(file_start: bytes, offset: int) -> Head | None:
     is_intact = _fnv(file_start[begin : begin + _META.size]) == checksum
     if not is_intact or (magic, version) != (_MAGIC, _VERSION) or page_size % BLOCK or not page_size:
         return None
-    return Head(page_size, root, transaction_id)
+    return MetaPage(page_size, root, transaction_id)
 
 
 def _fnv(data: bytes) -> int:
@@ -223,7 +223,7 @@ def _parse_leaf(page: bytes) -> list[_LeafRow]:
     return rows
 
 
-def root(blocks: Blocks) -> tuple[Head, Bucket]:
+def root(blocks: Blocks) -> tuple[MetaPage, Bucket]:
     """Return the newest meta page of a BoltDB file, and the root bucket that it points to."""
-    meta = head(blocks(0, 2 * _LARGEST_PAGE // BLOCK))
+    meta = newest_meta_page(blocks(0, 2 * _LARGEST_PAGE // BLOCK))
     return meta, Bucket(blocks, meta.page_size, meta.root)

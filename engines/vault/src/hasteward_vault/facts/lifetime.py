@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from hasteward import Answer, Check, Known, Reading, Unread, Verdict
+from hasteward import Answer, Check, CheckStatus, Known, Reading, Unread
 from hasteward_vault.evidence import Lifetime
-from hasteward_vault.facts.answers import said
+from hasteward_vault.facts.answers import error_message
 
 NEW_TOKEN = (
     "store a new token in its place: vault token create -orphan -period=768h -policy=hasteward-repair"  # noqa: S105  a command
@@ -25,7 +25,7 @@ def parse_lifetime(answer: Answer) -> Lifetime:
     """
     fields = dict(_FIELD.findall(answer.text))
     if "ttl" not in fields:
-        raise ValueError(said(answer))
+        raise ValueError(error_message(answer))
     full = int(fields.get("creation_ttl", 0))
     left = int(fields["ttl"]) if full else None  # A token that was created without a TTL never expires.
     return Lifetime(left, full, renewable=fields.get("renewable") == "true")
@@ -42,11 +42,11 @@ def expiry(reading: Reading[Lifetime]) -> Check | None:
                 text = f"the token expires unless hasteward uses it again within {_span(left)}"
             else:
                 text = f"the token expires in {_span(left)}, and cannot be renewed beyond that"
-            return Check("expiry", text, Verdict.WARNING, NEW_TOKEN)
+            return Check("expiry", text, CheckStatus.WARNING, NEW_TOKEN)
         case Unread(why):
             remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
             return Check(
-                "expiry", f"the token is not renewed, and may expire: {why}", Verdict.WARNING, remedy
+                "expiry", f"the token is not renewed, and may expire: {why}", CheckStatus.WARNING, remedy
             )
         case _:
             return None

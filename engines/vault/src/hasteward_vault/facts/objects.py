@@ -41,7 +41,7 @@ def choose_set(sets: list[Any], name: str) -> Mapping[str, Any] | None:
     return dict(in_release[0]) if len(in_release) == 1 else None
 
 
-def looks_like_ours(body: Mapping[str, Any]) -> bool:
+def has_chart_label(body: Mapping[str, Any]) -> bool:
     """Whether an object has the name label of the Vault or OpenBao Helm chart."""
     return (body["metadata"].get("labels") or {}).get(LABEL_NAME) in PRODUCTS
 

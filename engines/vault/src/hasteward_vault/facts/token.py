@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Answer, Check, InvalidInput, Verdict
+from hasteward import Answer, Check, CheckStatus, InvalidInput
 from hasteward_vault.resources import TOKEN_KEY, TOKEN_SECRET
 
 DEFAULT = f"secret:{TOKEN_SECRET}/{TOKEN_KEY}"
@@ -79,7 +79,7 @@ def _invalid_source_error() -> InvalidInput:
     )
 
 
-def allowed(token: str, answer: Answer) -> Check:
+def check_capabilities(token: str, answer: Answer) -> Check:
     """Check the token's capabilities on snapshots: a backup needs ``read``, a restore ``update``.
 
     `answer` is the output of ``token capabilities``, such as ``read, update``. `token` describes the token's
@@ -88,11 +88,14 @@ def allowed(token: str, answer: Answer) -> Check:
     output = " ".join(answer.text.split())
     capabilities = set(output.replace(",", " ").split())
     if answer.exit_status != 0:
-        return Check("token", f"{token}: its permissions are unknown: {output}", Verdict.SKIPPED)
+        return Check("token", f"{token}: its permissions are unknown: {output}", CheckStatus.SKIPPED)
     if not capabilities & {"read", "root"}:
         remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
         return Check(
-            "token", f"{token} lacks the permission to take a snapshot ({output})", Verdict.PROBLEM, remedy
+            "token",
+            f"{token} lacks the permission to take a snapshot ({output})",
+            CheckStatus.PROBLEM,
+            remedy,
         )
     if not capabilities & {"update", "root"}:
         return Check("token", f"{token} permits backups; a restore needs deploy/vault/repair.hcl")

@@ -28,14 +28,22 @@ from hasteward import (
     walk,
 )
 from hasteward_vault.analyse import Analysis, status_of
-from hasteward_vault.collect.ask import script
+from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.token import access
 from hasteward_vault.evidence import Evidence, Status
 from hasteward_vault.facts.objects import ordinal_of
 from hasteward_vault.facts.shell import CAPTURE, REMOVE_PEER
-from hasteward_vault.heal.alone import Alone, Follow, Lead, StartAlone
-from hasteward_vault.heal.base import POLL_SECONDS, Base, Wait, delete, state_of, takes_part, uid_of
-from hasteward_vault.plan import Kind, check_majority
+from hasteward_vault.heal.base import (
+    POLL_SECONDS,
+    AwaitMember,
+    ClusterStep,
+    delete,
+    describe_member,
+    leads_or_follows,
+    uid_of,
+)
+from hasteward_vault.heal.bootstrap import AwaitFollower, AwaitLeader, RestartSurvivor, WritePeersFile
+from hasteward_vault.plan import StepKind, check_majority
 from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT, pod_of
 
 _END_MARKER = bytes(512)
@@ -46,16 +54,16 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
 
     A refusal after the point of no return becomes Overtaken, so that the next run makes a new plan.
     """
-    handlers: dict[Kind, StepHandler] = {
-        Kind.CAPTURE: _Capture(cluster, order.captures),
-        Kind.REMOVE_PEER: _RemovePeer(cluster),
-        Kind.WIPE: _Wipe(cluster),
-        Kind.RESTART: _Restart(cluster),
-        Kind.REJOIN: _Rejoin(cluster),
-        Kind.ALONE: Alone(cluster),
-        Kind.START_ALONE: StartAlone(cluster),
-        Kind.LEAD: Lead(cluster),
-        Kind.FOLLOW: Follow(cluster),
+    handlers: dict[StepKind, StepHandler] = {
+        StepKind.CAPTURE: _Capture(cluster, order.captures),
+        StepKind.REMOVE_PEER: _RemovePeer(cluster),
+        StepKind.WIPE: _Wipe(cluster),
+        StepKind.RESTART: _Restart(cluster),
+        StepKind.REJOIN: _Rejoin(cluster),
+        StepKind.ALONE: WritePeersFile(cluster),
+        StepKind.START_ALONE: RestartSurvivor(cluster),
+        StepKind.LEAD: AwaitLeader(cluster),
+        StepKind.FOLLOW: AwaitFollower(cluster),
     }
     try:
         walk(context, order, {kind.value: handler for kind, handler in handlers.items()})
@@ -67,7 +75,7 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
 
 
 @dataclass(frozen=True, slots=True)
-class _Capture(Base):
+class _Capture(ClusterStep):
     """Captures a member's data while its server is idle."""
 
     captures: Captures
@@ -111,7 +119,7 @@ class _Capture(Base):
         del memo, record
 
 
-class _RemovePeer(Base):
+class _RemovePeer(ClusterStep):
     """Removes a peer from the Raft configuration, through the leader."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -160,7 +168,7 @@ class _RemovePeer(Base):
             )
 
 
-class _Restart(Base):
+class _Restart(ClusterStep):
     """Deletes a pod; its StatefulSet recreates it on the same volume."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -172,7 +180,7 @@ class _Restart(Base):
         delete(context, PODS, self.cluster, act.member, record.preconditions["pod"])
 
 
-class _Wipe(Base):
+class _Wipe(ClusterStep):
     """Deletes a member's PVC and pod. Its StatefulSet recreates both, empty."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -204,7 +212,7 @@ class _Wipe(Base):
         """
         del record
         _, analysis = self.read_with_leader(context)
-        if takes_part(analysis, act.member):
+        if leads_or_follows(analysis, act.member):
             return  # it has recovered since an interrupted run, or that run had finished this step
         claim = act.args["claim"]
         replaced = uid_of(context, PODS, self.cluster, act.member) not in {"", memo["pod"]}
@@ -227,7 +235,7 @@ class _Wipe(Base):
             context.clock.sleep(POLL_SECONDS)
 
 
-class _Rejoin(Wait):
+class _Rejoin(AwaitMember):
     """Waits until a member follows the leader, or has been elected meanwhile."""
 
     once_unsealed = "it joins once it is unsealed"
@@ -238,7 +246,7 @@ class _Rejoin(Wait):
         A member that gets no vote is not a failure, because it may be meant to be a non-voter.
         """
         super().do(context, act, record, memo)
-        if any(entry.act.kind == Kind.WIPE for entry in record.entries):
+        if any(entry.act.kind == StepKind.WIPE for entry in record.entries):
             self.wait(
                 context,
                 lambda analysis: act.member in analysis.reached,
@@ -254,7 +262,7 @@ class _Rejoin(Wait):
         """Return the error for a member that has not joined in time. Raises Refused if nobody leads."""
         self.require_leader(analysis)
         return RunFailed(
-            f"{member} has not joined: {state_of(analysis, member)}",
+            f"{member} has not joined: {describe_member(analysis, member)}",
             hint=f"hasteward triage {self.cluster.flags}",
             code="heal.not_joined",
         )

@@ -28,7 +28,7 @@ from hasteward_vault.evidence import Evidence, Status
 POLL_SECONDS = 1.0
 
 
-class State(NamedTuple):
+class ClusterState(NamedTuple):
     """The cluster at one moment: what was read, and what follows from it."""
 
     evidence: Evidence
@@ -36,7 +36,7 @@ class State(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Base(StepHandler):
+class ClusterStep(StepHandler):
     """A step that needs no preparation and cannot be undone."""
 
     cluster: ClusterRef
@@ -45,10 +45,10 @@ class Base(StepHandler):
         """Build the error that stops a repair because the cluster is no longer as the plan found it."""
         return Refused(text, hint=f"hasteward triage {self.cluster.flags}", code=f"heal.{code}")
 
-    def read(self, context: EngineContext) -> State:
+    def read(self, context: EngineContext) -> ClusterState:
         """Read the cluster as it is now."""
         evidence = collect(context, self.cluster)
-        return State(evidence, analyse(evidence))
+        return ClusterState(evidence, analyse(evidence))
 
     def wait(
         self,
@@ -56,7 +56,7 @@ class Base(StepHandler):
         is_done: Callable[[Analysis], bool],
         *,
         hopeless: Callable[[Analysis], bool] = lambda _analysis: False,
-    ) -> State | None:
+    ) -> ClusterState | None:
         """Poll the cluster until `is_done` is true, and return None.
 
         On a timeout, or as soon as `hopeless` is true, give up and return the last state that was read.
@@ -67,14 +67,14 @@ class Base(StepHandler):
             if is_done(analysis):
                 return None
             if hopeless(analysis) or context.clock.monotonic() > deadline:
-                return State(evidence, analysis)
+                return ClusterState(evidence, analysis)
             context.clock.sleep(POLL_SECONDS)
 
-    def read_with_leader(self, context: EngineContext) -> State:
+    def read_with_leader(self, context: EngineContext) -> ClusterState:
         """Read the cluster. Raises Refused if no member is proven to lead."""
         evidence, analysis = self.read(context)
         self.require_leader(analysis)
-        return State(evidence, analysis)
+        return ClusterState(evidence, analysis)
 
     def require_leader(self, analysis: Analysis) -> None:
         """Raise Refused if no member is proven to lead."""
@@ -84,11 +84,11 @@ class Base(StepHandler):
 
     def require_not_recovered(self, analysis: Analysis, member: str) -> None:
         """Raise Refused if the member leads or follows, so that a recovered member is not repaired."""
-        if takes_part(analysis, member):
+        if leads_or_follows(analysis, member):
             raise self.refused("member_well", f"{member} leads or follows again, so it is left alone")
 
 
-class Wait(Base):
+class AwaitMember(ClusterStep):
     """Waits for a member. If it is only sealed, a warning says so and the repair goes on."""
 
     #: what the member does once it is unsealed
@@ -100,7 +100,7 @@ class Wait(Base):
         A timeout raises the error from `failure`, but only warns if the member just needs to be unsealed.
         """
         del record, memo
-        failed_state = self.wait(context, lambda analysis: takes_part(analysis, act.member))
+        failed_state = self.wait(context, lambda analysis: leads_or_follows(analysis, act.member))
         if failed_state is None:
             return
         evidence, analysis = failed_state
@@ -122,12 +122,12 @@ class Wait(Base):
         raise NotImplementedError
 
 
-def takes_part(analysis: Analysis, member: str) -> bool:
+def leads_or_follows(analysis: Analysis, member: str) -> bool:
     """Whether the member is proven to lead or to follow."""
     return member == analysis.leader or member in analysis.following
 
 
-def state_of(analysis: Analysis, member: str) -> str:
+def describe_member(analysis: Analysis, member: str) -> str:
     """Describe a member on one line: the evidence about it, and what is unknown."""
     assessment = analysis.assessment(member)
     if assessment is None:

@@ -35,14 +35,14 @@ from hasteward import (
 )
 from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
 from hasteward_vault.collect import collect
-from hasteward_vault.collect.ask import script
+from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.spool import temporary_spool
 from hasteward_vault.evidence import Evidence
 from hasteward_vault.facts.archive import Archive, unproven_if_damaged
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import KEEP, RESTORE
-from hasteward_vault.restore.gates import Target, prepare
-from hasteward_vault.restore.kept import delete_file
+from hasteward_vault.restore.kept_data import delete_file
+from hasteward_vault.restore.preconditions import RestoreTarget, prepare
 
 _SECTION = "raft"
 _POLL_SECONDS = 0.5
@@ -63,7 +63,7 @@ def restore(
     restores_on_lease(context, cluster).require_unchanged(restores)
     end_orphans(context, planned.pod)
     with temporary_spool() as spool:
-        snapshot = spool.read_ahead(as_taken(source))
+        snapshot = spool.read_ahead(snapshot_stream(source))
         # Check again, because the confirmation prompt may have been open for a long time.
         target = prepare(context, cluster, source, options)
         if (target.leader, target.differences) != (planned.leader, planned.differences):
@@ -85,7 +85,7 @@ def restore(
     )
 
 
-def _keep_live_data(context: EngineContext, target: Target) -> tuple[str, ...]:
+def _keep_live_data(context: EngineContext, target: RestoreTarget) -> tuple[str, ...]:
     """Save the live data as a snapshot on the leader's volume, and return its name, ``MEMBER:PATH``.
 
     Returns no name if the live data is not to be kept.
@@ -104,14 +104,14 @@ def _keep_live_data(context: EngineContext, target: Target) -> tuple[str, ...]:
     return (f"{target.leader}:{target.kept}",)
 
 
-def _delete_kept(context: EngineContext, target: Target) -> None:
+def _delete_kept(context: EngineContext, target: RestoreTarget) -> None:
     """Delete the kept file, since nothing was replaced. Triage reports it if that fails."""
     if target.kept:
         with contextlib.suppress(HastewardError):
             delete_file(context, target.pod, target.kept)
 
 
-def _install(context: EngineContext, target: Target, snapshot: Iterable[bytes]) -> None:
+def _install(context: EngineContext, target: RestoreTarget, snapshot: Iterable[bytes]) -> None:
     """Upload the snapshot to the leader, which installs it.
 
     Only an explicit refusal by the server proves that the old data is still live; its kept copy is then
@@ -145,7 +145,7 @@ def _install(context: EngineContext, target: Target, snapshot: Iterable[bytes]) 
         raise
 
 
-def _unknown_outcome_hint(target: Target) -> str:
+def _unknown_outcome_hint(target: RestoreTarget) -> str:
     """Return the hint for a failure after which it is unknown whether the snapshot was installed."""
     kept = "; the kept file stays" if target.kept else ""
     advice = f"run hasteward triage {target.flags} and check the data"
@@ -161,7 +161,7 @@ def _refusal_hint(error: HastewardError) -> str:
     return error.hint
 
 
-def as_taken(source: RestoreSource) -> Iterator[bytes]:
+def snapshot_stream(source: RestoreSource) -> Iterator[bytes]:
     """Return the stored snapshot as the gzip stream that the server expects.
 
     Its end is sent only once all of it is verified, so that the server cannot install a damaged snapshot.
@@ -208,7 +208,7 @@ def _gzip_wrapped(chunks: Iterable[bytes | memoryview]) -> Iterator[bytes]:
     yield packer.flush()
 
 
-def _wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: Target) -> str:
+def _wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: RestoreTarget) -> str:
     """Wait until every member that was healthy before is unsealed and follows the leader.
 
     Returns a sentence for the outcome's list of checks. If the restored data does not know our token, no
@@ -235,7 +235,7 @@ def _wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: Tar
         context.clock.sleep(_POLL_SECONDS)
 
 
-def _why_unhealthy(evidence: Evidence, analysis: Analysis, target: Target) -> str:
+def _why_unhealthy(evidence: Evidence, analysis: Analysis, target: RestoreTarget) -> str:
     """Return why the cluster is not yet as healthy as before the restore, or "" if it is."""
     sealed = []
     for member in evidence.members:

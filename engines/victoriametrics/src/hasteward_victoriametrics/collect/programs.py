@@ -6,13 +6,13 @@ import re
 
 from hasteward import (
     Check,
+    CheckStatus,
     ClusterRef,
     DependencyError,
     EngineContext,
     InvalidInput,
     Place,
     RunFailed,
-    Verdict,
     capture,
     check_programs,
 )
@@ -30,7 +30,7 @@ done
 _HARMLESS = re.compile("BUG: there is no http server at|.* remove restore lock file .* no such file")
 
 
-def installed(context: EngineContext, place: Place, program: str) -> Check:
+def check_installed(context: EngineContext, place: Place, program: str) -> Check:
     """Check that `program` is installed, and for vmbackup also the tools that make and delete a snapshot."""
     clients = ("curl|wget", "setsid") if program == "vmbackup" else ()
     return check_programs(context, place, f"{program}|/{program}-prod", *clients)
@@ -63,8 +63,8 @@ class Program:
         # a flag without "=" would take the next one for its value
         if not all(re.match(r"--?[A-Za-z][\w.]*=", flag) for flag in self._flags):
             raise InvalidInput("every --vm-flag must have the form -NAME=VALUE", code="setting.invalid")
-        check = installed(context, place, name)
-        if check.verdict is Verdict.PROBLEM:
+        check = check_installed(context, place, name)
+        if check.verdict is CheckStatus.PROBLEM:
             raise DependencyError(check.what, hint="install what is missing there", code="native.program")
         self._context = context
         self._place = place

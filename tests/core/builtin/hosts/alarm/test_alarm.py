@@ -23,7 +23,7 @@ from receivers import Inbox, Mailbox
 
 from hasteward import ExitCode
 from hasteward.builtin.hosts.alarm.folder import Alarm
-from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory
+from hasteward.builtin.hosts.jobs.state.history import KILLED, JobHistory
 from hasteward.testing import VirtualClock
 
 pytestmark = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")

@@ -12,7 +12,7 @@ import pytest
 from own_machine import Machine as OwnMachine
 
 from hasteward.cli.main import main
-from hasteward.domain.container import LABEL_PREFIX
+from hasteward.domain.hosts.container import LABEL_PREFIX
 
 DOCKER = """#!/bin/sh
 [ -e "$0.json" ] || { echo 'Cannot connect to the Docker daemon' >&2; exit 1; }

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from own_machine import Machine
 
-from hasteward.builtin.hosts.first_config.former import is_usable
+from hasteward.builtin.hosts.first_config.former_config import is_usable
 from hasteward.cli.catalog import installed
-from hasteward.config.saved import without_secrets
+from hasteward.config.redaction import without_secrets
 from hasteward.config.setting import KnownSettings
-from hasteward.domain.prefix import is_this_machine
+from hasteward.domain.hosts.prefix import is_this_machine
 from hasteward_lab.repository import write_repository
 
 PASSWORD = "canary of the repository"

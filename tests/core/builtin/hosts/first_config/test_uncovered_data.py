@@ -14,7 +14,7 @@ import pytest
 from own_machine import Machine
 
 from hasteward.cli.render.hints import is_command
-from hasteward_standalone.collect.survey import survey
+from hasteward_standalone.collect.discovery.local_servers import survey
 
 LISTEN = """import os, socket, subprocess, sys
 held = []

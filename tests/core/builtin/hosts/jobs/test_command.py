@@ -11,7 +11,7 @@ import pytest
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 
 TWO = """\
 engine = "toy"

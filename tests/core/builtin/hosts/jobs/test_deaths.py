@@ -12,8 +12,8 @@ import pytest
 
 from hasteward import ClusterRef, ExitCode, RunFailed
 from hasteward.app.state import state_folder
-from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory
-from hasteward.domain.gaps import SAVED_WITH_GAP
+from hasteward.builtin.hosts.jobs.state.history import KILLED, JobHistory
+from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
 from hasteward.testing import VirtualClock
 
 JOBS = """

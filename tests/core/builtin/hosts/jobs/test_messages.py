@@ -14,7 +14,7 @@ from receivers import Inbox, Mailbox
 
 from hasteward import Gap, Warned
 from hasteward.app.state import StateFile
-from hasteward.builtin.hosts.jobs.history import JobHistory
+from hasteward.builtin.hosts.jobs.state.history import JobHistory
 
 pytestmark = pytest.mark.no_cover
 

@@ -42,7 +42,7 @@ def machine(tmp_path: Path) -> Machine:
 
 def test_odd_words_stay_text_in_a_line_of_cron() -> None:
     show = "import json, os, sys; print(json.dumps([os.environ['ODD'], *sys.argv[1:]]))"
-    line = units.cron_line(units.Call((sys.executable, "-c", show, ODD, "5%"), {"ODD": ODD}), "root")
+    line = units.cron_line(units.TimerCall((sys.executable, "-c", show, ODD, "5%"), {"ODD": ODD}), "root")
     *when, command = line.split(" ", 6)
 
     assert when == ["*/5", "*", "*", "*", "*", "root"]
@@ -52,7 +52,9 @@ def test_odd_words_stay_text_in_a_line_of_cron() -> None:
 
 
 def test_odd_words_stay_text_in_a_unit() -> None:
-    lines = units.service(units.Call(("/opt/my env/python", ODD), {"ODD": ODD}), system=True).splitlines()
+    lines = units.service(
+        units.TimerCall(("/opt/my env/python", ODD), {"ODD": ODD}), system=True
+    ).splitlines()
 
     assert """Environment="ODD=it's 100%% \\"$HOME\\" `id` é; #\"""" in lines
     assert """ExecStart="/opt/my env/python" "it's 100%% \\"$$HOME\\" `id` é; #\"""" in lines
@@ -61,7 +63,7 @@ def test_odd_words_stay_text_in_a_unit() -> None:
 @pytest.mark.parametrize("word", ["two\nlines", "back\\slash", "latin-\udce9", "long" * 250])
 def test_what_a_line_cannot_hold_is_refused(word: str) -> None:
     with pytest.raises(InvalidInput) as refused:
-        units.cron_line(units.Call(("hasteward", word), {}))
+        units.cron_line(units.TimerCall(("hasteward", word), {}))
 
     assert refused.value.code == "timer.invalid"
 
@@ -140,14 +142,14 @@ def test_another_user_gets_units_of_their_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize("alarm", ["", f"/{ODD}/alarm.sh"])
 def test_the_call_is_read_back_from_a_unit_and_from_a_line(alarm: str) -> None:
     argv = ("/opt/my env/python", "-P", "-m", "hasteward", "run", "--config", ODD)
-    call = units.Call(argv, {"ODD": ODD}, alarm)
+    call = units.TimerCall(argv, {"ODD": ODD}, alarm)
 
     for texts in ([units.TIMER, units.service(call, system=True)], [units.cron_line(call, "root")]):
-        assert units.installed_call(texts) == units.Call(argv, {}, alarm)
+        assert units.installed_call(texts) == units.TimerCall(argv, {}, alarm)
 
 
 def test_a_line_that_is_too_long_for_the_alarm_goes_without() -> None:
-    assert "alarm" not in units.cron_line(units.Call(("x" * 940,), {}, "/state/alarm.sh"))
+    assert "alarm" not in units.cron_line(units.TimerCall(("x" * 940,), {}, "/state/alarm.sh"))
 
 
 @pytest.mark.wide

@@ -19,7 +19,7 @@ from hasteward.builtin.keys.request import KeyListRequest
 from hasteward.builtin.mount.request import MountRequest
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.job import DEPLOYMENTS, ROLE_SUFFIX, WorkerJob
-from hasteward.builtin.operator.jobs import JOBS
+from hasteward.builtin.operator.runners.jobs import JOBS
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused
 from hasteward.domain.plan import Reversal, Step

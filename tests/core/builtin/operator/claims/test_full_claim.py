@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.builtin.operator.job_body import JobSettings, job_body
+from hasteward.builtin.operator.runners.job_body import JobSettings, job_body
 from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.lab import Lab

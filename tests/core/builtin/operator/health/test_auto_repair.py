@@ -10,8 +10,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.operator.auto_repair import AutoRepairDecision, History, Observation, decide_repair
-from hasteward.builtin.triage.request import TriageData, data_of
+from hasteward.builtin.operator.health.auto_repair import (
+    AutoRepairDecision,
+    Observation,
+    TriageHistory,
+    decide_repair,
+)
+from hasteward.builtin.triage.request import TriageData, triage_data
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
@@ -32,7 +37,7 @@ Member = tuple[str, Health, Remediation]
 def triage(
     *members: Member, authority: Authority = Authority.PROVABLE, own: Branch | None = None
 ) -> TriageData:
-    return data_of(
+    return triage_data(
         TriageReport(
             ClusterRef("cnpg", "shop", "pg"),
             authority,
@@ -49,16 +54,16 @@ def triage(
     )
 
 
-def observed(*triages: tuple[float, TriageData], busy: str = "") -> History:
+def observed(*triages: tuple[float, TriageData], busy: str = "") -> TriageHistory:
     """The history after triages at these minutes."""
     history = None
     for minute, found in triages:
-        history = History.after(history, Observation.of(found, NOW + minute * MINUTE, holder=busy))
+        history = TriageHistory.after(history, Observation.of(found, NOW + minute * MINUTE, holder=busy))
     assert history is not None
     return history
 
 
-def decided(history: History, *repairs: Outcome, scheduled: datetime = FAR) -> AutoRepairDecision:
+def decided(history: TriageHistory, *repairs: Outcome, scheduled: datetime = FAR) -> AutoRepairDecision:
     return decide_repair(history, repairs, now=history.last.time, scheduled=scheduled)
 
 
@@ -75,7 +80,7 @@ def test_a_healthy_cluster_is_not_repaired() -> None:
 def test_a_member_is_repaired_after_three_triages_in_five_minutes() -> None:
     found, history, decisions, minute = triage(RESTART), None, [], 0.0
     for _ in range(3):
-        history = History.after(history, Observation.of(found, NOW + minute * MINUTE))
+        history = TriageHistory.after(history, Observation.of(found, NOW + minute * MINUTE))
         decision = decided(history)
         decisions.append((minute, decision.repair, decision.reason))
         minute = (decision.next_triage - NOW) / MINUTE
@@ -142,7 +147,7 @@ def test_what_a_repair_would_refuse_needs_a_decision(authority: Authority) -> No
 
 
 def test_the_primary_is_never_restarted() -> None:
-    broken = data_of(
+    broken = triage_data(
         TriageReport(
             ClusterRef("cnpg", "shop", "pg"),
             Authority.PROVABLE,
@@ -178,7 +183,7 @@ def test_during_another_run_nothing_is_repaired_and_triages_do_not_count() -> No
         (12, "", "pg-2 needs a restart; a repair starts if that lasts for 5 minutes"),
         (15, "", "pg-2 needs a restart"),
     ):
-        history = History.after(history, Observation.of(broken, NOW + minute * MINUTE, holder=busy))
+        history = TriageHistory.after(history, Observation.of(broken, NOW + minute * MINUTE, holder=busy))
         assert decided(history).reason == reason
 
 
@@ -193,9 +198,9 @@ def test_an_interrupted_repair_is_finished_immediately() -> None:
     left = replace(triage(authority=Authority.UNDETERMINABLE), maintenance="reconciliation is paused")
     killed = repaired(-20, -5, status=None)
 
-    def history(minute: int, holder: str = "") -> History:
+    def history(minute: int, holder: str = "") -> TriageHistory:
         found = Observation.of(left, NOW + minute * MINUTE, holder=holder, unfinished=True)
-        return History.after(None, found)
+        return TriageHistory.after(None, found)
 
     assert decided(history(0)) == AutoRepairDecision(
         repair=True, reason="an interrupted repair must be finished", next_triage=NOW + 2.5 * MINUTE
@@ -327,7 +332,7 @@ def test_a_member_is_only_treated_if_it_was_unhealthy_in_three_triages(
     for passed, broken, authority, busy in found:
         minute += passed
         observation = Observation.of(triage(*broken, authority=authority), NOW + minute * MINUTE, holder=busy)
-        history = History.after(history, observation)
+        history = TriageHistory.after(history, observation)
         observations.append((observation, authority))
     assert history is not None
 

@@ -9,7 +9,7 @@ from fast_operator import FastOperator, Fate
 from killed_repairs import hold_lease, kill_repair, use_pausing_toy
 
 from hasteward.domain.errors import ExitCode
-from hasteward.kit.journal import StoredJournal, unfinished
+from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing.toy.world import CLUSTER
@@ -40,7 +40,7 @@ def reasons(site: FastOperator) -> list[tuple[str, str]]:
 
 
 def journal_of(site: FastOperator) -> StoredJournal:
-    journal = unfinished(site.toy.context(), CLUSTER)
+    journal = load_journal(site.toy.context(), CLUSTER)
     assert journal
     return journal
 

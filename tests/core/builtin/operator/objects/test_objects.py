@@ -18,13 +18,13 @@ import pytest
 from broken_index import INDEX, break_index
 from fast_operator import NAMESPACE, START, FastOperator, Fate
 
-from hasteward.app.document import stamp
-from hasteward.app.summary import parse
+from hasteward.app.output.document import stamp
+from hasteward.app.output.summary import parse
 from hasteward.app.world import World
-from hasteward.builtin.operator.jobs import JOBS
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec
 from hasteward.builtin.operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES, status_of
 from hasteward.builtin.operator.policies.rules import PREFIX
+from hasteward.builtin.operator.runners.jobs import JOBS
 from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, Refused

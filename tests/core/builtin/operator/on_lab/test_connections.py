@@ -13,10 +13,10 @@ import pytest
 from hasteward.adapters.kubernetes import rest
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
-from hasteward.builtin.operator.cache import WATCH_SECONDS
-from hasteward.builtin.operator.cached_client import CachedClient
-from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.leader import Leader
+from hasteward.builtin.operator.leader import LeaderElection
+from hasteward.builtin.operator.publishing.events import EventWriter
+from hasteward.builtin.operator.watch.cache import WATCH_SECONDS
+from hasteward.builtin.operator.watch.cached_client import CachedClient
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, Resource
 from hasteward.testing.toy.engine import BOXES
@@ -218,7 +218,7 @@ def test_a_kind_can_be_installed_later_and_removed_again(site: Site) -> None:
 def test_replicas_have_one_leader_after_failures_and_restarts(lab: Lab) -> None:
     clock = FastClock()
     replicas = [
-        Leader(
+        LeaderElection(
             KubernetesApi(load(lab.kubeconfig).configuration, read_seconds=0.5),
             clock,
             namespace="db",
@@ -229,7 +229,7 @@ def test_replicas_have_one_leader_after_failures_and_restarts(lab: Lab) -> None:
     ]
     together = threading.Barrier(len(replicas))
 
-    def begin(one: Leader) -> None:
+    def begin(one: LeaderElection) -> None:
         together.wait()
         one.start()
 
@@ -271,7 +271,7 @@ def test_kubectl_describe_shows_the_event(site: Site) -> None:
     site.put("example")
     found = site.api.get(CONFIG_MAPS, "db", "example")
     about = ClusterObject(CONFIG_MAPS, "db", "example", uid=found["metadata"]["uid"])
-    events = Events(site.api, FastClock(), "pod-1")
+    events = EventWriter(site.api, FastClock(), "pod-1")
 
     for _ in range(3):
         events.record(about, "BackupFailed", "hasteward backup -e toy -c example", warning=True)
@@ -299,7 +299,7 @@ def test_an_event_in_a_terminating_namespace_is_no_error(site: Site) -> None:
     held = site.api.create(CONFIG_MAPS, "ending", body)
     site.api.delete(spaces, "", "ending")
     about = ClusterObject(CONFIG_MAPS, "ending", "held", uid=held["metadata"]["uid"])
-    events = Events(site.api, FastClock(), "pod-1")
+    events = EventWriter(site.api, FastClock(), "pod-1")
 
     events.record(about, "Seen", "yes")
 

@@ -22,7 +22,7 @@ from hasteward.builtin.operator.policies.repository import repository_request
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.restore.request import RestoreRequest
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshot import Snapshot
+from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.plugins import installed_entry_points
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import EVENTS, Kubernetes, Resource

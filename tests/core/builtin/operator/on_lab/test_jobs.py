@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from hasteward.app.world import World
-from hasteward.builtin.operator.job_body import JobSettings
-from hasteward.builtin.operator.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.pending import pods_of
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
-from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.runners.job_body import JobSettings
+from hasteward.builtin.operator.runners.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.runners.pending_jobs import pods_of
+from hasteward.builtin.operator.task_commands import TaskCommands
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import FoundCluster
@@ -59,7 +59,7 @@ def ended(lab: Lab, runner: JobRunner, task: Task) -> Outcome:
 def test_a_job_backs_a_real_database_up_into_a_named_repository(lab: Lab) -> None:
     world = World()
     api = world.kubernetes(Access(lab.kubeconfig))
-    runner = JobRunner(api, Requests(world.plugins()), SETTINGS)
+    runner = JobRunner(api, TaskCommands(world.plugins()), SETTINGS)
     cluster = ClusterRef("cnpg", lab.namespace, lab.cluster)
     backup = Task(TaskKind.BACKUP, NOON, cluster, "local-backups")
     check = Task(TaskKind.CHECK, NOON, None, "local-backups")
@@ -90,7 +90,7 @@ def test_a_job_backs_a_real_database_up_into_a_named_repository(lab: Lab) -> Non
 def test_a_job_whose_claim_is_missing_is_ended_with_the_reason(lab: Lab) -> None:
     world, clock = World(), VirtualClock()
     api = world.kubernetes(Access(lab.kubeconfig))
-    runner = JobRunner(api, Requests(world.plugins()), SETTINGS, clock)
+    runner = JobRunner(api, TaskCommands(world.plugins()), SETTINGS, clock)
     text = (DEPLOY / "repository/repository.yaml").read_text().replace("local-backups", "nowhere")
     kubectl(lab, "apply", "--server-side", "-f", "-", stdin=text)
     check = Task(TaskKind.CHECK, NOON, None, "nowhere")
@@ -104,7 +104,7 @@ def test_a_job_whose_claim_is_missing_is_ended_with_the_reason(lab: Lab) -> None
     assert outcome is not None
     assert (outcome.error, '"nowhere" not found' in outcome.message) == ("job.pending", True), outcome
     lab.wait(lambda: not pods_of(api, "hasteward", check.name), 60)
-    assert JobRunner(api, Requests(world.plugins()), SETTINGS).tasks([check.name]) == {check: outcome}
+    assert JobRunner(api, TaskCommands(world.plugins()), SETTINGS).tasks([check.name]) == {check: outcome}
 
 
 def test_the_job_for_one_command_runs_with_its_own_role(lab: Lab) -> None:

@@ -14,13 +14,13 @@ import pytest
 from replicas import Replicas
 from serving import NAMESPACE, SPACES, Site, until
 
-from hasteward.app.summary import Summary, parse
+from hasteward.app.output.summary import Summary, parse
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.snapshot import Snapshot
-from hasteward.kit.journal import has_journal
-from hasteward.kit.lease import held_by
+from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.kit.kubernetes.lease import lease_holder
+from hasteward.kit.repair.journal import has_journal
 from hasteward.ports.kubernetes import EVENTS, PODS, SECRETS, Resource
 from hasteward_lab.lab import Lab
 
@@ -107,7 +107,7 @@ class Stage:
         cluster = self.api.get(CLUSTERS, self.lab.namespace, self.lab.cluster)["metadata"]["annotations"]
         assert not {"cnpg.io/fencedInstances", "cnpg.io/reconciliationLoop"} & cluster.keys()
         assert not has_journal(self.api, self.cluster)
-        assert not held_by(self.api, self.cluster, self.clock.now())
+        assert not lease_holder(self.api, self.cluster, self.clock.now())
 
     def begins(self, kind: str) -> datetime:
         """Wait until a task of this kind runs."""

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     SETTINGS,
@@ -23,8 +22,9 @@ from hasteward.builtin.operator.policies.rules import (
     is_uncovered,
     lost_policy,
 )
-from hasteward.domain.retention_policy import Policy as Retention
-from hasteward.domain.selection import Selection
+from hasteward.builtin.operator.policies.scheduled_tasks import promises
+from hasteward.domain.backups.retention_policy import Policy as Retention
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.scheduling.promise import Promise, TaskKind
 from hasteward.scheduling.schedule import Schedule
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.builtin.operator.events import Events
+from hasteward.builtin.operator.publishing.events import EventWriter
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import EVENTS, ApiConflict, ApiForbidden, ApiNotFound, ApiUnavailable, Json
@@ -14,10 +14,10 @@ from hasteward.testing.toy.engine import BOXES
 BOX = ClusterObject(BOXES, "db", "pg", uid="u-1", version="7")
 
 
-def world() -> tuple[Events, FakeKubernetes, VirtualClock]:
+def world() -> tuple[EventWriter, FakeKubernetes, VirtualClock]:
     api, clock = FakeKubernetes(), VirtualClock()
     api.add(BOXES, {"kind": "Box", "metadata": {"name": "pg", "namespace": "db"}})
-    return Events(api, clock, "pod-1"), api, clock
+    return EventWriter(api, clock, "pod-1"), api, clock
 
 
 def written(api: FakeKubernetes, namespace: str = "db") -> list[Json]:
@@ -60,7 +60,7 @@ def test_the_same_event_increases_the_count_also_from_another_replica() -> None:
     events.record(BOX, "BackupFailed", "no space", warning=True)
     clock.sleep(60)
     events.record(BOX, "BackupFailed", "no space", warning=True)
-    Events(api, clock, "pod-2").record(BOX, "BackupFailed", "no space", warning=True)
+    EventWriter(api, clock, "pod-2").record(BOX, "BackupFailed", "no space", warning=True)
     events.record(BOX, "BackupFailed", "no right", warning=True)
 
     rows = {row["message"]: row for row in written(api)}

@@ -10,13 +10,13 @@ from fast_operator import BACKED_UP, FastOperator, Fate
 from receivers import Inbox, Mailbox
 
 from hasteward import ClusterRef
-from hasteward.app.news import notice_part, reason_part
-from hasteward.builtin.operator.messenger import Messenger
+from hasteward.app.observing.notifications import notice_part, reason_part
 from hasteward.builtin.operator.policies.kinds import POLICIES
+from hasteward.builtin.operator.publishing.messenger import Messenger
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.scheduling.attention import attention_reasons
 from hasteward.scheduling.evidence import Gaps
-from hasteward.scheduling.verdict import verdict
 from hasteward.testing import VirtualClock
 
 pytestmark = pytest.mark.no_cover
@@ -88,7 +88,7 @@ def test_a_gap_is_told_each_week_until_it_is_accepted_and_a_notice_once(
     clock, box = VirtualClock(), ClusterRef("toy", "db", "box")
     messenger = Messenger(tmp_path, clock, pytest.fail)
     gap = BackupGap("0a1b2c3d", "toy.live", "a", "a was in use", clock.now())
-    (reason,) = verdict([Gaps("near", (gap,), box.flags)], clock.now())
+    (reason,) = attention_reasons([Gaps("near", (gap,), box.flags)], clock.now())
     messenger.update(box, "gaps", [reason_part(box, reason)], ["default"])
     clock.sleep(60)
     messenger.notice(notice_part(box, "backup.dropped", "b was dropped", "", "hasteward get backups"), [])

@@ -12,13 +12,13 @@ import pytest
 from fast_operator import NAMESPACE, START, FastOperator, Fate
 from receivers import Mailbox
 
-from hasteward.app.document import stamp
-from hasteward.app.gaps import gap_facts
-from hasteward.builtin.operator.jobs import JOBS
+from hasteward.app.output.document import stamp
+from hasteward.app.output.gaps import gap_facts
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX
+from hasteward.builtin.operator.runners.jobs import JOBS
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing.toy.engine import BOXES

@@ -9,17 +9,17 @@ from typing import Any
 import pytest
 
 from hasteward.app.execution import Execution
-from hasteward.app.summary import Summary, text_of
+from hasteward.app.output.summary import Summary, text_of
 from hasteward.app.world import World
-from hasteward.builtin.operator.job_body import JobSettings, resources_for
-from hasteward.builtin.operator.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.objects.once import TAKEN
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.objects import policy_spec
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, cluster_policy
-from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.restore_lock import TAKEN
+from hasteward.builtin.operator.runners.job_body import JobSettings, resources_for
+from hasteward.builtin.operator.runners.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.runners.task_records import HistoryLimits
 from hasteward.builtin.operator.serve import ServeRequest
-from hasteward.builtin.operator.task_records import HistoryLimits
+from hasteward.builtin.operator.task_commands import TaskCommands
 from hasteward.cli.description import Description
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, InvalidInput
@@ -52,7 +52,7 @@ def runner(api: FakeKubernetes) -> JobRunner:
 
 
 def runner_of(api: FakeKubernetes, settings: JobSettings = SETTINGS) -> JobRunner:
-    return JobRunner(api, Requests(load([FakeEntryPoint("toy", ToyEngine())])), settings)
+    return JobRunner(api, TaskCommands(load([FakeEntryPoint("toy", ToyEngine())])), settings)
 
 
 def job(api: FakeKubernetes, task: Task) -> Json:
@@ -282,7 +282,7 @@ def test_a_verification_gets_the_pull_secrets_of_its_policy(api: FakeKubernetes,
 def refused_by_quota(api: FakeKubernetes, message: str) -> Callable[[], Outcome | None]:
     """Start a Job whose pod is refused. Returns a function that lets ten minutes pass."""
     clock = VirtualClock()
-    runner = JobRunner(api, Requests(load([FakeEntryPoint("toy", ToyEngine())])), SETTINGS, clock)
+    runner = JobRunner(api, TaskCommands(load([FakeEntryPoint("toy", ToyEngine())])), SETTINGS, clock)
     runner.start(BACKUP, FOUND, POLICY)
     event = {"type": "Warning", "involvedObject": {"name": BACKUP.name}, "message": message}
     api.add(EVENTS, {"metadata": {"name": "refused", "namespace": "steward"}, **event})

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from hasteward.app.world import World
-from hasteward.builtin.operator.inside import InsideRunner
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
-from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.task_records import HistoryLimits
+from hasteward.builtin.operator.runners.task_records import HistoryLimits
+from hasteward.builtin.operator.runners.threads import InsideRunner
+from hasteward.builtin.operator.task_commands import TaskCommands
 from hasteward.domain.errors import ExitCode
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
@@ -73,7 +73,7 @@ class Stage:
         return self.clocks[-1]
 
     def runner(self) -> InsideRunner:
-        requests = Requests(load([FakeEntryPoint("toy", self.toy.toy)]))
+        requests = TaskCommands(load([FakeEntryPoint("toy", self.toy.toy)]))
         return InsideRunner(
             self.api,
             requests,

@@ -16,14 +16,14 @@ import pytest
 from fast_operator import NAMESPACE, START, FastOperator, Fate, alerts, promtool
 from receivers import Mailbox
 
-from hasteward.app.document import dumps, stamp
-from hasteward.app.summary import parse
+from hasteward.app.output.document import dumps, stamp
+from hasteward.app.output.summary import parse
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.cli.main import main
 from hasteward.domain.errors import ExitCode, RepositoryMissing
-from hasteward.domain.gaps import SHRUNK, BackupGap
 from hasteward.domain.reading import Known
+from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import SECRETS, Json
 from hasteward.scheduling.census import Span, encode_census

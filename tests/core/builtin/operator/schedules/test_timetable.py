@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hasteward.builtin.operator.policies.rules import ClusterPolicy, Maintenance, Method, Mode
-from hasteward.builtin.operator.timetable import Timetable, copy_tasks, repair_task
+from hasteward.builtin.operator.schedules.timetable import Timetable, copy_tasks, repair_task
 from hasteward.domain.cluster import ClusterRef
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Series, Task, TaskKind

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.operator.cache import Cache, ObjectKey, Scope
-from hasteward.builtin.operator.cached_client import CachedClient
+from hasteward.builtin.operator.watch.cache import Cache, CacheScope, ObjectKey
+from hasteward.builtin.operator.watch.cached_client import CachedClient
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Forbidden, Known, Unread
@@ -344,7 +344,7 @@ def test_a_watch_reports_changes_until_the_server_ends_it(site: Site) -> None:
     clock = VirtualClock()
     api = FakeKubernetes(clock=clock)
     reported: list[frozenset[ObjectKey]] = []
-    cache = Cache(api, clock, Scope(PODS, "db"), reported.append, watch_seconds=55)
+    cache = Cache(api, clock, CacheScope(PODS, "db"), reported.append, watch_seconds=55)
     assert cache.list("") == []
     clock.after(10, lambda: api.add(PODS, {"metadata": {"name": "p", "namespace": "db"}}))
 
@@ -352,7 +352,7 @@ def test_a_watch_reports_changes_until_the_server_ends_it(site: Site) -> None:
 
     assert 33 <= clock.monotonic() <= 55
     assert reported == [frozenset({ObjectKey(PODS, "db", "p")})]
-    assert replace(cache.scope, namespace="") == Scope(PODS, "")
+    assert replace(cache.scope, namespace="") == CacheScope(PODS, "")
 
 
 class Many(FakeKubernetes):
@@ -369,7 +369,7 @@ class Many(FakeKubernetes):
 
 @pytest.mark.wide
 def test_ten_thousand_objects_need_little_memory() -> None:
-    cache = Cache(Many(), VirtualClock(), Scope(CONFIG_MAPS, ""), lambda _: None, watch_seconds=55)
+    cache = Cache(Many(), VirtualClock(), CacheScope(CONFIG_MAPS, ""), lambda _: None, watch_seconds=55)
 
     tracemalloc.start()
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.builtin.operator.changes import Stale
+from hasteward.builtin.operator.watch.changes import Staleness
 from hasteward.testing.clock import VirtualClock
 
 
@@ -13,7 +13,7 @@ def test_a_change_is_read_after_a_pause_that_grows_with_the_work_up_to_a_limit(
     reading: float, pause: float
 ) -> None:
     clock = VirtualClock()
-    stale = Stale(clock)
+    stale = Staleness(clock)
     stale.begin()
     clock.sleep(reading)
     stale.end()

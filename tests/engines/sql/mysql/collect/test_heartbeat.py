@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from hasteward_sql.mysql.client import WITH_HEARTBEAT
+from hasteward_sql.mysql.collect.client import WITH_HEARTBEAT
 
 
 @pytest.mark.parametrize("shell", [("dash",), ("bash",), ("busybox", "sh")], ids=" ".join)

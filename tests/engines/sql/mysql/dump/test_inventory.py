@@ -9,10 +9,10 @@ from datetime import UTC, datetime
 import pytest
 
 from hasteward import DumpObject, InvalidInput
-from hasteward.domain.inventory import differences
-from hasteward_sql.mysql.inventory import DumpInventory
-from hasteward_sql.mysql.setup import server_options
-from hasteward_sql.mysql.wording import same
+from hasteward.domain.backups.inventory import differences
+from hasteward_sql.mysql.collect.server_setup import server_options
+from hasteward_sql.mysql.dump.definition_equivalence import is_same_definition
+from hasteward_sql.mysql.dump.inventory import DumpInventory
 
 NOW = datetime(2030, 6, 1, tzinfo=UTC)
 
@@ -164,7 +164,12 @@ def test_a_counter_may_have_risen_but_not_fallen() -> None:
         f"t\n) ENGINE=InnoDB{one} X" for one in (" AUTO_INCREMENT=9", " AUTO_INCREMENT=10", "")
     )
 
-    assert [same(high, low), same(low, none), same(low, high), same(none, low)] == [True, True, False, False]
+    assert [
+        is_same_definition(high, low),
+        is_same_definition(low, none),
+        is_same_definition(low, high),
+        is_same_definition(none, low),
+    ] == [True, True, False, False]
 
 
 def test_a_manifest_sets_only_what_is_listed_and_the_user_overrides_it() -> None:

@@ -18,9 +18,9 @@ import local_servers
 import pytest
 
 from hasteward import Manifest, Unproven
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
 
 from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
 from tests.engines.standalone.support import standalone_kit
@@ -80,12 +80,12 @@ class Site:
         (self.folder / "before").write_text("\n".join(before))
         (self.folder / "during").write_text("\n".join(during))
         self.steward.backup(**options)
-        (entry,) = backups(self.steward.repository, SnapshotFilter())
+        (entry,) = list_backups(self.steward.repository, SnapshotFilter())
         return manifest_of(self.steward.repository, entry)
 
     @property
     def snapshot(self) -> Any:
-        return backups(self.steward.repository, SnapshotFilter())[0].snapshot
+        return list_backups(self.steward.repository, SnapshotFilter())[0].snapshot
 
     @property
     def warnings(self) -> list[str]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Unproven
-from hasteward_sql.mysql.scanner import scan
-from hasteward_sql.mysql.split import Dumped, Splitter
+from hasteward_sql.mysql.dump.schema_splitter import DumpedTables, SchemaSplitter
+from hasteward_sql.mysql.facts.scanner import scan
 
 HOST = b"-- Host: localhost%b\n-- " + b"-" * 54 + b"\n-- Server version\t10.11\n"
 HEAD = b"""/*!40014 SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0 */;
@@ -36,7 +36,7 @@ DUMP += A + VIEW % b"Final view" + B + FOOT
 
 
 def split(dump: bytes, size: int) -> dict[str, bytes]:
-    splitter, found = Splitter(), dict[str, bytes]()
+    splitter, found = SchemaSplitter(), dict[str, bytes]()
     for name, unit in splitter.split(scan(dump[at : at + size] for at in range(0, len(dump), size))):
         found[name] = found.get(name, b"") + unit.data
     splitter.require_end("the dump")
@@ -56,7 +56,7 @@ def test_a_dump_that_is_cut_off_anywhere_is_not_proven() -> None:
 
 @pytest.mark.parametrize(("column", "torn"), [(b"(`n`", []), (b"(`added`", ["t"])])
 def test_the_tables_of_a_dump_are_noted_and_rows_that_do_not_fit(column: bytes, torn: list[str]) -> None:
-    dumped = Dumped()
+    dumped = DumpedTables()
     for unit in scan([TABLE.replace(b"(`n`", column), b"CREATE SEQUENCE `s` start with 1 ENGINE=InnoDB;\n"]):
         dumped.take(unit)
     assert dumped.tables == {"t": "Aria", "s": "InnoDB"}

@@ -5,10 +5,15 @@ from __future__ import annotations
 import pytest
 
 from hasteward import InvalidInput, Unproven
-from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
-from hasteward_sql.mysql.privileges import Privileges, literally
-from hasteward_sql.mysql.rewrite import Rewrite, definers_in
-from hasteward_sql.mysql.rights import missing_rights
+from hasteward_sql.mysql.collect.privilege_checks import missing_backup_privileges
+from hasteward_sql.mysql.facts.privileges import Privileges, escape_wildcards
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
+from hasteward_sql.mysql.facts.table_filter import (
+    detached_definition,
+    only_table,
+    redirect_sequences,
+    with_definitions,
+)
 
 HEAD, END = (
     b"-- dump\nSET NAMES utf8mb4;\n",
@@ -51,8 +56,8 @@ def test_a_definition_loses_what_ties_it_to_other_tables_and_texts_stay() -> Non
         b"  CONSTRAINT `c` CHECK (`id` > 0)\n);\n"
     ) % comment
     plain = b"CREATE TABLE `t` (\n  `id` int%b,\n  CHECK (`id` > 0)\n);\n" % comment
-    assert detached(create, checks_named=False) == plain
-    assert in_schema(create, old="s", new="z") == create.replace(b"`s`.", b"`z`.", 1)
+    assert detached_definition(create, checks_named=False) == plain
+    assert redirect_sequences(create, old="s", new="z") == create.replace(b"`s`.", b"`z`.", 1)
 
 
 def program(body: bytes, settings: bytes = b"") -> bytes:
@@ -97,7 +102,7 @@ def test_only_the_most_specific_grant_on_a_schema_counts() -> None:
         (
             "GRANT PROCESS,EVENT ON *.* TO `u`@`%`",
             "GRANT ALL PRIVILEGES ON `shop%`.* TO `u`@`%`",
-            f"GRANT SELECT ON `{literally('shop_a')}`.* TO `u`@`%`",
+            f"GRANT SELECT ON `{escape_wildcards('shop_a')}`.* TO `u`@`%`",
             "GRANT DROP ON `shop_a`.* TO `role`",
             "GRANT TRIGGER ON `other`.`t` TO `u`@`%`",
             "REVOKE EVENT ON `other`.* FROM `u`@`%`",
@@ -115,4 +120,4 @@ def test_partial_revokes_that_hide_nothing_do_not_stop_a_backup() -> None:
         "REVOKE INSERT ON `shop`.* FROM `a`@`%`",
         "REVOKE SELECT ON `pay`.* FROM `a`@`%`",
     ]
-    assert missing_rights(grants, ["pay"]) == []
+    assert missing_backup_privileges(grants, ["pay"]) == []

@@ -9,22 +9,22 @@ from random import Random
 import pytest
 
 from hasteward import Unproven
-from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped, with_autocommit
-from hasteward_sql.mysql.definitions import without
-from hasteward_sql.mysql.rewrite import statements
-from hasteward_sql.mysql.scanner import (
-    Kind,
+from hasteward_sql.mysql.dump.definitions import without
+from hasteward_sql.mysql.facts.compatibility import strip_sandbox, unwrapped, with_autocommit
+from hasteward_sql.mysql.facts.program_rewrite import statements
+from hasteward_sql.mysql.facts.scanner import (
     Unit,
+    UnitKind,
     clauses,
-    created,
+    created_table,
     heading,
-    inserted,
+    insert_target,
     scan,
     tokens,
     with_clauses,
 )
 
-Piece = tuple[Kind, bytes]
+Piece = tuple[UnitKind, bytes]
 SANDBOX = b"/*M!999999\\- enable the sandbox mode */ \n"
 SIGNS = [*"`'\"\\;\n#,() ä店", ";\n", ";;\n", "-- ", "/*", "*/", "/*!", ",\n  ", " VALUES"]
 LINES = [
@@ -51,17 +51,17 @@ class Dice(Random):
     def table(self, name: str, columns: list[str]) -> Iterator[Piece]:
         table, own = in_quotes(name), [f"{in_quotes(one)} text COMMENT {self.value()}" for one in columns]
         yield (
-            Kind.COMMENT,
+            UnitKind.COMMENT,
             b"\n--\n-- Table structure for table %b\n--\n" % table.replace("\n", "\n-- ").encode(),
         )
-        yield Kind.COMMENT, b"\n"
+        yield UnitKind.COMMENT, b"\n"
         yield (
-            Kind.STATEMENT,
+            UnitKind.STATEMENT,
             (f"CREATE TABLE {table} (\n  " + ",\n  ".join(own) + "\n) ENGINE=InnoDB;\n").encode(),
         )
         verb = self.choice(["INSERT", "INSERT IGNORE", "REPLACE"])
-        yield Kind.INSERT, f"{verb} INTO {table} ({', '.join(map(in_quotes, columns))}) VALUES".encode()
-        yield Kind.ROWS, f"\n({self.value()},-1),\n({self.value()},NULL);\n".encode()
+        yield UnitKind.INSERT, f"{verb} INTO {table} ({', '.join(map(in_quotes, columns))}) VALUES".encode()
+        yield UnitKind.ROWS, f"\n({self.value()},-1),\n({self.value()},NULL);\n".encode()
 
     def program(self, name: str) -> Iterator[Piece]:
         mode = self.choice(["", "ANSI_QUOTES", "NO_BACKSLASH_ESCAPES", "ANSI_QUOTES,NO_BACKSLASH_ESCAPES"])
@@ -84,13 +84,13 @@ class Dice(Random):
             b"CREATE DEFINER=`u`@`h` PROCEDURE %b()\n%b ",
             b"/*!50003 CREATE*/ /*!50017 DEFINER=`u`@`h`*/ /*!50003 TRIGGER %b %b */",
         ]
-        yield Kind.STATEMENT, f"/*!50003 SET character_set_client  = {charset} */ ;\n".encode()
-        yield Kind.STATEMENT, f"/*!50003 SET sql_mode     = '{mode}' */ ;\n".encode()
-        yield Kind.COMMAND, b"DELIMITER " + end
-        yield Kind.STATEMENT, self.choice(around) % (in_quotes(name).encode(), body) + end
-        yield Kind.COMMAND, b"DELIMITER ;\n"
-        yield Kind.STATEMENT, b"/*!50003 SET sql_mode     = @saved_sql_mode */ ;\n"
-        yield Kind.STATEMENT, b"/*!50003 SET character_set_client  = @saved_cs_client */ ;\n"
+        yield UnitKind.STATEMENT, f"/*!50003 SET character_set_client  = {charset} */ ;\n".encode()
+        yield UnitKind.STATEMENT, f"/*!50003 SET sql_mode     = '{mode}' */ ;\n".encode()
+        yield UnitKind.COMMAND, b"DELIMITER " + end
+        yield UnitKind.STATEMENT, self.choice(around) % (in_quotes(name).encode(), body) + end
+        yield UnitKind.COMMAND, b"DELIMITER ;\n"
+        yield UnitKind.STATEMENT, b"/*!50003 SET sql_mode     = @saved_sql_mode */ ;\n"
+        yield UnitKind.STATEMENT, b"/*!50003 SET character_set_client  = @saved_cs_client */ ;\n"
 
     def cut(self, data: bytes) -> list[memoryview]:
         cuts = sorted(self.choices(range(len(data) + 1), k=self.choice([0, 5, len(data) // 3])))
@@ -110,25 +110,25 @@ def pieces_of(units: Iterable[Unit]) -> list[Piece]:
     found = []
     for kind, group in groupby(units, lambda unit: unit.kind):
         each = [(kind, unit.data) for unit in group]
-        found += [(kind, joined(each))] if kind is Kind.ROWS else each
+        found += [(kind, joined(each))] if kind is UnitKind.ROWS else each
     return found
 
 
 def test_a_dump_falls_into_its_units_however_it_is_cut() -> None:
     for dice in map(Dice, range(200)):
         name, columns = dice.odd(), [dice.odd(), dice.odd()]
-        written = [(Kind.COMMAND, SANDBOX), *dice.program(dice.odd()), *dice.table(name, columns)]
-        written += [*dice.program(dice.odd()), (Kind.COMMENT, b"\n-- Dump completed\n")]
+        written = [(UnitKind.COMMAND, SANDBOX), *dice.program(dice.odd()), *dice.table(name, columns)]
+        written += [*dice.program(dice.odd()), (UnitKind.COMMENT, b"\n-- Dump completed\n")]
 
         units = list(scan(dice.cut(joined(written))))
 
         assert pieces_of(units) == written
         assert list(filter(None, map(heading, units))) == [("Table structure for table", name)]
-        assert [inserted(unit) for unit in units if unit.kind is Kind.INSERT] == [(name, columns)]
-        (create,) = filter(created, units)
+        assert [insert_target(unit) for unit in units if unit.kind is UnitKind.INSERT] == [(name, columns)]
+        (create,) = filter(created_table, units)
         own = clauses(create.data)[1]
         assert [tokens(clause)[0].decode() for clause in own] == list(map(in_quotes, columns))
-        assert (created(create), with_clauses(create.data, own)) == (("TABLE", name), create.data)
+        assert (created_table(create), with_clauses(create.data, own)) == (("TABLE", name), create.data)
 
 
 def test_no_line_in_the_body_of_a_program_is_changed_or_taken_for_a_program() -> None:
@@ -155,7 +155,7 @@ def test_of_any_bytes_none_is_lost_and_the_cuts_do_not_matter() -> None:
 
 @pytest.mark.parametrize("text", [b"DO 1", b"DO ';\n", b"DO /* ;\n", b"-- a", b"INSERT INTO t VALUES (1),\n"])
 def test_a_dump_that_ends_too_soon_says_so(text: bytes) -> None:
-    assert list(scan([text]))[-1].kind is Kind.UNFINISHED
+    assert list(scan([text]))[-1].kind is UnitKind.UNFINISHED
 
 
 def test_a_clause_of_several_lines_gets_no_comma() -> None:

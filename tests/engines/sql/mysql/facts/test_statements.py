@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_sql.mysql.accounts import drop_sql
-from hasteward_sql.mysql.compatibility import (
+from hasteward_sql.mysql.collect.accounts import drop_accounts_sql
+from hasteward_sql.mysql.collect.foreign_keys import redirect_keys
+from hasteward_sql.mysql.collect.privilege_checks import missing_backup_privileges, missing_grants
+from hasteward_sql.mysql.collect.views import View, in_order, invalid_views_in, view_names_in, views_sql
+from hasteward_sql.mysql.facts.compatibility import (
     strip_first_sandbox,
     strip_sandbox,
     with_new_row_end,
     without_default_role,
 )
-from hasteward_sql.mysql.keys import redirect_keys
-from hasteward_sql.mysql.needs import needed_accounts
-from hasteward_sql.mysql.rights import lacking, missing_rights
-from hasteward_sql.mysql.settings import For, statement
-from hasteward_sql.mysql.views import View, in_order, invalid_in, names_in, views_sql
+from hasteward_sql.mysql.facts.session_settings import SessionPurpose, set_statement
+from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
 
 SEES_ALL = "GRANT SELECT, SHOW VIEW, EVENT, TRIGGER, PROCESS ON *.* TO `b`@`localhost`"
 
@@ -27,10 +27,17 @@ def test_a_session_sets_only_what_the_server_sets_otherwise() -> None:
         "sql_mode": "ANSI_QUOTES",
         "sql_big_selects": "ON",
     }
-    assert statement(have, For.DUMPING) == "SET SESSION sql_select_limit = 18446744073709551615"
-    assert statement(have, For.ASKING).endswith("SESSION sql_mode = '', SESSION autocommit = ON")
     assert (
-        statement({"sql_select_limit": "18446744073709551615", "innodb_strict_mode": "ON"}, For.ASKING) == ""
+        set_statement(have, SessionPurpose.DUMPING) == "SET SESSION sql_select_limit = 18446744073709551615"
+    )
+    assert set_statement(have, SessionPurpose.ASKING).endswith(
+        "SESSION sql_mode = '', SESSION autocommit = ON"
+    )
+    assert (
+        set_statement(
+            {"sql_select_limit": "18446744073709551615", "innodb_strict_mode": "ON"}, SessionPurpose.ASKING
+        )
+        == ""
     )
 
 
@@ -48,7 +55,7 @@ def test_a_session_sets_only_what_the_server_sets_otherwise() -> None:
 def test_an_account_with_too_few_privileges_is_told_which_are_missing(
     grants: list[str], missing: list[str]
 ) -> None:
-    assert missing_rights(grants)[: len(missing) or 1] == missing
+    assert missing_backup_privileges(grants)[: len(missing) or 1] == missing
 
 
 def test_what_an_account_lacks_is_found_among_its_other_rights() -> None:
@@ -57,10 +64,10 @@ def test_what_an_account_lacks_is_found_among_its_other_rights() -> None:
         "GRANT `r` TO `u`",
         "GRANT USAGE ON *.* TO `u`",
     ]
-    assert lacking(wanted, ["GRANT INSERT, SELECT (`a`, `b`), UPDATE ON `s`.`t` TO `u`"]) == [
+    assert missing_grants(wanted, ["GRANT INSERT, SELECT (`a`, `b`), UPDATE ON `s`.`t` TO `u`"]) == [
         "GRANT `r` TO `u`"
     ]
-    assert lacking(wanted, ["GRANT ALL PRIVILEGES ON `s`.`t` TO `u`", "GRANT `r` TO `u`"]) == []
+    assert missing_grants(wanted, ["GRANT ALL PRIVILEGES ON `s`.`t` TO `u`", "GRANT `r` TO `u`"]) == []
 
 
 def test_a_default_role_of_mysql_is_set_after_it_was_granted() -> None:
@@ -72,7 +79,7 @@ def test_a_default_role_of_mysql_is_set_after_it_was_granted() -> None:
 
 
 def test_users_and_roles_are_dropped_by_their_own_statements() -> None:
-    assert drop_sql(["a@b@%", "reader"]) == [
+    assert drop_accounts_sql(["a@b@%", "reader"]) == [
         "DROP USER IF EXISTS `a@b`@`%`",
         "DROP ROLE IF EXISTS `reader`",
     ]
@@ -91,8 +98,8 @@ def test_views_are_ordered_by_dependency_and_a_missing_definer_is_restored_last(
     text = views_sql(
         [*found, view("lost", "select `t`.`n` from `t`", lost="no table")], {"`root`@`localhost`"}
     )
-    assert names_in(text) == ["b", "his", "a"]
-    assert list(invalid_in(text)) == ["lost"]
+    assert view_names_in(text) == ["b", "his", "a"]
+    assert list(invalid_views_in(text)) == ["lost"]
     his_lines = [line for line in text.split(b"\n") if b"VIEW `his`" in line]
     assert [b"`gone`" in line for line in his_lines] == [False, True]
     assert text.rindex(b"VIEW `his`") > text.index(b"VIEW `a`")

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from hasteward import OBJECT_FAILED, RunFailed
-from hasteward.domain.verdict import VerdictResult
-from hasteward_sql.mysql.rejections import rejection_in
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward_sql.mysql.facts.rejections import rejection_in
 
 #: A dump has six digits of a FLOAT, so these keys get duplicates. Two tables refer to the bad key.
 DUPLICATES = """

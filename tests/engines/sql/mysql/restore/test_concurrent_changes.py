@@ -13,9 +13,9 @@ import pytest
 
 from hasteward import KeptKind, Refused, RunFailed
 from hasteward_sql import mysql
-from hasteward_sql.mysql.identity import read_identity
-from hasteward_sql.mysql.server_lock import locked
-from hasteward_sql.mysql.swap import finish_interrupted
+from hasteward_sql.mysql.collect.identity import read_identity
+from hasteward_sql.mysql.collect.lock import locked
+from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 
 from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle  # noqa: F401 - a fixture
 from tests.engines.sql.mysql.support.death_kit import GOOD, SPOILT

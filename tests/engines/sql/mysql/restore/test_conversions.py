@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from hasteward_sql.mysql.client import Flavour
-from hasteward_sql.mysql.move.accounts import moved_account
-from hasteward_sql.mysql.move.conversion import Conversion
-from hasteward_sql.mysql.move.obstacles import LateTimestamps
-from hasteward_sql.mysql.move.tables import TableConverter
-from hasteward_sql.mysql.scanner import edited, scan
+from hasteward_sql.mysql.collect.client import Flavour
+from hasteward_sql.mysql.facts.scanner import edited, scan
+from hasteward_sql.mysql.restore.edits.other_product.accounts import moved_account
+from hasteward_sql.mysql.restore.edits.other_product.conversion import Conversion
+from hasteward_sql.mysql.restore.edits.other_product.obstacles import LateTimestamps
+from hasteward_sql.mysql.restore.edits.other_product.tables import TableConverter
 
 HASH = b"*" + b"A1" * 20
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from hasteward import InvalidInput, Refused
-from hasteward_sql.mysql.parked import parked_name
+from hasteward_sql.mysql.collect.parked_tables import parked_name
 
 from tests.engines.sql.mysql.restore.test_concurrent_changes import watched
 from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle, restored, warned  # noqa: F401 - oracle is a fixture

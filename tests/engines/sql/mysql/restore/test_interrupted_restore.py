@@ -11,9 +11,9 @@ import sweeps
 
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward_sql import mysql
-from hasteward_sql.mysql.catalog import MARK, SWAPPED, WAITING, Schema
-from hasteward_sql.mysql.state import Remedy, remedy, unfinished
-from hasteward_sql.mysql.swap import finish_interrupted
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, Schema
+from hasteward_sql.mysql.collect.marks import Remedy, choose_remedy, is_swap_unfinished
+from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 
 from tests.engines.sql.mysql.support.death_kit import FORGET, GOOD, LAST_CALLS, SPOILT, die_everywhere
 from tests.engines.standalone.support import standalone_kit
@@ -79,8 +79,9 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
 ) -> None:
     steward.backup()
     tiny.sql(
-        f"CREATE DATABASE hasteward_old_x; CREATE TABLE hasteward_old_x.{MARK} (part VARCHAR(32), body BLOB);"
-        f"INSERT INTO hasteward_old_x.{MARK} VALUES ('stage', 'swapping'), ('live', 'tiny')"
+        f"CREATE DATABASE hasteward_old_x; CREATE TABLE hasteward_old_x.{MARKER_TABLE} (part"
+        " VARCHAR(32), body BLOB);"
+        f"INSERT INTO hasteward_old_x.{MARKER_TABLE} VALUES ('stage', 'swapping'), ('live', 'tiny')"
     )
     with pytest.raises(Refused, match="schema hasteward_old_x holds the replaced tables"):
         steward.backup()
@@ -184,7 +185,7 @@ def test_accounts_get_their_grants_from_the_run_after_a_failed_swap(tiny: Any, s
 
 
 def schema(*tables: str) -> Schema:
-    return Schema("s", "utf8mb4", "utf8mb4_bin", dict.fromkeys((*tables, MARK), "InnoDB"))
+    return Schema("s", "utf8mb4", "utf8mb4_bin", dict.fromkeys((*tables, MARKER_TABLE), "InnoDB"))
 
 
 @pytest.mark.parametrize(
@@ -204,8 +205,8 @@ def test_the_table_that_the_swap_renames_tells_which_side_is_live(
     stage: bytes, old: Schema, expected: Remedy
 ) -> None:
     marks = {"stage": stage} if stage else {}
-    assert remedy(marks, old) is expected
-    assert unfinished(marks) is (stage == b"swapping")
+    assert choose_remedy(marks, old) is expected
+    assert is_swap_unfinished(marks) is (stage == b"swapping")
 
 
 @pytest.mark.servers

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_sql.mysql.feeds import feeds_of_trigger
+from hasteward_sql.mysql.restore.counters.number_feeds import feeds_of_trigger
 
 
 @pytest.mark.parametrize(

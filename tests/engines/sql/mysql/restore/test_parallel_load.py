@@ -13,10 +13,10 @@ import pytest
 
 from hasteward import Progress, RunFailed, StepDone, Unproven
 from hasteward_sql import mysql
-from hasteward_sql.mysql import spans
-from hasteward_sql.mysql.manifest import SpansEntry
-from hasteward_sql.mysql.scanner import scan
-from hasteward_sql.mysql.spans import Cutter, Span, SpanRecorder, Table
+from hasteward_sql.mysql.facts import table_offsets
+from hasteward_sql.mysql.facts.manifest import SpansEntry
+from hasteward_sql.mysql.facts.scanner import scan
+from hasteward_sql.mysql.facts.table_offsets import SectionCutter, Span, SpanRecorder, SplitDefinition
 
 from tests.engines.standalone.support import standalone_kit
 
@@ -55,7 +55,7 @@ INSERT INTO t` INT); INSERT INTO odd.t VALUES (1, 2);
 
 @pytest.fixture(autouse=True)
 def every_table_is_large(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spans, "LARGE", 1)
+    monkeypatch.setattr(table_offsets, "LARGE", 1)
 
 
 def chunked(data: bytes, size: int) -> list[bytes]:
@@ -73,14 +73,14 @@ def recorded(data: bytes, size: int = 7) -> SpansEntry:
 def test_a_dump_is_cut_between_statements_wherever_its_chunks_end(size: int) -> None:
     entry = recorded(DUMP, size)
     (span,) = (Span(*numbers) for numbers in entry["spans"])
-    cutter = Cutter(chunked(DUMP, size))
+    cutter = SectionCutter(chunked(DUMP, size))
     assert cutter.text(entry["head"]) == HEAD
     cutter.text(span.definition)
     assert (cutter.text(span.opening), cutter.text(span.rows), span.indexes) == (CREATE, OPENING, 1)
     blocks = list(map(bytes, cutter.statements(span.end)))
     assert blocks in (INSERTS, [b"".join(INSERTS)])
     assert b"".join(cutter.rest()) == b"commit;\n-- Dump completed\n"
-    assert Table.of(CREATE, later=True).indexes == (b"KEY `m` (`m;'`)",)
+    assert SplitDefinition.of(CREATE, later=True).indexes == (b"KEY `m` (`m;'`)",)
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_what_is_not_known_to_be_safe_is_not_cut(old: bytes, new: bytes) -> None
 @pytest.mark.parametrize("end", [5, len(INSERTS[0]) + 1])
 def test_an_offset_that_is_not_the_end_of_a_statement_fails(end: int) -> None:
     with pytest.raises(Unproven, match="manifest records"):
-        list(Cutter(INSERTS[:1]).statements(end))
+        list(SectionCutter(INSERTS[:1]).statements(end))
 
 
 @pytest.fixture

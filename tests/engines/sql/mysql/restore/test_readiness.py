@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import Check, Refused, Verdict
+from hasteward import Check, CheckStatus, Refused
 
 from tests.engines.sql.mysql.restore.test_concurrent_changes import server  # noqa: F401 - a fixture
 from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle  # noqa: F401 - a fixture
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 def findings(steward: Any) -> list[Check]:
     checks = standalone_kit.engine().hooks.checks(context=steward.context(), cluster=standalone_kit.CLUSTER)
-    return [check for check in checks if check.verdict is not Verdict.OK]
+    return [check for check in checks if check.verdict is not CheckStatus.OK]
 
 
 def test_the_grants_that_doctor_names_let_a_backup_login_restore(server: Any, steward: Any) -> None:
@@ -33,7 +33,7 @@ def test_the_grants_that_doctor_names_let_a_backup_login_restore(server: Any, st
     for check in warnings:
         server.sql(";".join(re.findall(r"GRANT [^;]+ TO [^;]+", f"{check.what}; {check.remedy}")))
 
-    assert ({check.verdict for check in warnings}, findings(steward)) == ({Verdict.WARNING}, [])
+    assert ({check.verdict for check in warnings}, findings(steward)) == ({CheckStatus.WARNING}, [])
     assert steward.restore().outcome.restored == ("tiny",)
 
 

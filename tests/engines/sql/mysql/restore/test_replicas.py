@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from hasteward import Refused
-from hasteward_sql.mysql.replicas import Followers
+from hasteward_sql.mysql.restore.preflight.replica_filters import ReplicaFilters
 
 from tests.engines.sql.mysql.support.death_kit import GOOD
 from tests.engines.sql.mysql.test_ordinary_schemas import cut_everywhere
@@ -34,7 +34,7 @@ from tests.engines.standalone.support import standalone_kit
 )
 def test_only_a_filter_on_one_side_of_the_rename_refuses(setting: str, blocks: str, passes: str) -> None:
     def check(value: str) -> list[str]:
-        followers = Followers(followed=True, filters={"db-1": {setting: value}})
+        followers = ReplicaFilters(followed=True, filters={"db-1": {setting: value}})
         return followers.check(moved=["shop", "hasteward_new_1"], force=False)
 
     assert check(passes) == []

@@ -12,7 +12,7 @@ import pytest
 
 from hasteward import RunFailed
 from hasteward_sql import mysql
-from hasteward_sql.mysql.swap import finish_interrupted
+from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 
 from tests.engines.sql.mysql.restore.test_concurrent_changes import (  # noqa: F401 - a fixture
     HAS,

@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 
 from hasteward import ExportOptions, InvalidInput, Refused, RestoreOptions, Selection, Unproven, Warned
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.export import export
-from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.export.run import export
+from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import TakeoverOptions
 
 from tests.engines.sql.mysql.support.death_kit import FORGET

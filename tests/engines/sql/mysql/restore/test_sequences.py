@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from hasteward_sql.mysql.catalog import read_schemas
-from hasteward_sql.mysql.client import connect
-from hasteward_sql.mysql.sequences import advance
+from hasteward_sql.mysql.collect.catalog import read_schemas
+from hasteward_sql.mysql.collect.client import connect
+from hasteward_sql.mysql.restore.load.sequences import advance_sequences
 
 from tests.engines.standalone.support.standalone_kit import PASSWORD, HostRef
 
@@ -27,7 +27,7 @@ def test_a_sequence_goes_on_at_its_recorded_value(
     server = connect(context, HostRef(mariadb.prefix), user="root", password=PASSWORD)
     mariadb.sql(BEHIND)
     try:
-        advance(context, server, read_schemas(context, server)["billing"], "billing", recorded)
+        advance_sequences(context, server, read_schemas(context, server)["billing"], "billing", recorded)
 
         assert int(mariadb.sql("SELECT NEXTVAL(billing.numbers)")) == next_number
     finally:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from hasteward_sql import mysql
-from hasteward_sql.mysql.swap import finish_interrupted
+from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 
 from tests.engines.standalone.support import standalone_kit
 

@@ -10,14 +10,14 @@ from typing import Any, cast
 import pytest
 
 from hasteward.domain.errors import RunFailed
-from hasteward.domain.manifest import Manifest
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.collect.replica import unlogged_tables
-from hasteward_sql.postgresql.dump.failures import explained
-from hasteward_sql.postgresql.restore.selection import expected_counts
+from hasteward_sql.postgresql.dump.failures import explain_dump_failure
+from hasteward_sql.postgresql.restore.preflight.selection import expected_counts
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import PASSWORD, HostRef, Watched
@@ -42,7 +42,7 @@ def test_a_database_that_is_dropped_meanwhile_is_left_out_and_all_others_are_sav
     keeper.host = Watched(keeper.host, drop)
     saved = keeper.backup()
 
-    entry = backups(keeper.repository, SnapshotFilter(type="backup"))[0]
+    entry = list_backups(keeper.repository, SnapshotFilter(type="backup"))[0]
     catalog = manifest_of(keeper.repository, entry).catalog
     assert (sorted(catalog["databases"]), catalog["excluded"]) == (
         ["app", "later", "postgres", "template1"],
@@ -179,7 +179,7 @@ def test_a_row_that_is_too_long_as_text_is_told_with_the_command_that_finds_it()
         "pg_dump: detail: Error message from server: ERROR:  invalid memory alloc request size 1080000003\n"
         'pg_dump: detail: Command was: COPY public.files (id, "a b") TO stdout;'
     )
-    error = explained(RunFailed(said), source=login, database="app", where="")
+    error = explain_dump_failure(RunFailed(said), source=login, database="app", where="")
     assert error.message.startswith("a row of table public.files in database app is longer than the 1 GB")
     words = shlex.split(error.hint.partition("   (")[0])
     assert words[:3] == ["env", "PGHOST=/run", "psql"]
@@ -200,5 +200,7 @@ def test_a_server_that_lacks_memory_is_not_said_to_have_too_long_a_row(detail: s
         f"pg_dump: detail: Error message from server: ERROR:  out of memory\nDETAIL:  {detail}\n"
         "pg_dump: detail: Command was: COPY public.files (id) TO stdout;"
     )
-    error = explained(RunFailed(said), source=Login(HostRef(), "postgres"), database="app", where="")
+    error = explain_dump_failure(
+        RunFailed(said), source=Login(HostRef(), "postgres"), database="app", where=""
+    )
     assert (error.code == "dump.row_too_large") is too_large

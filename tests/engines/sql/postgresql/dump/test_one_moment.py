@@ -12,11 +12,11 @@ from urllib.parse import urlencode
 import pytest
 
 from hasteward import Refused, RunFailed, Warned
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.manifests import manifest_of
-from hasteward_sql.postgresql.dump.sql import HEADER
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward_sql.postgresql.dump.sections import HEADER
 from hasteward_sql.postgresql.facts.inventory import DumpInventory
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -59,7 +59,7 @@ exec {real}
 
 
 def entries(keeper: Any) -> Any:
-    newest = backups(keeper.repository, SnapshotFilter(type="backup"))[0]
+    newest = list_backups(keeper.repository, SnapshotFilter(type="backup"))[0]
     return manifest_of(keeper.repository, newest).catalog["databases"]
 
 

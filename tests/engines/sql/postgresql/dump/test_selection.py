@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hasteward import InvalidInput, Refused, Warned
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 

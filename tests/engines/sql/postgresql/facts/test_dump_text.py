@@ -8,9 +8,9 @@ import tracemalloc
 import pytest
 
 from hasteward import InvalidInput, Unproven
+from hasteward_sql.postgresql.facts.excluded_rows import ForeignKey, check_pattern, without_rows
 from hasteward_sql.postgresql.facts.statements import Part, parts
-from hasteward_sql.postgresql.facts.table import find_table
-from hasteward_sql.postgresql.facts.without_rows import ForeignKey, check_pattern, without_rows
+from hasteward_sql.postgresql.facts.table.definition import find_table
 
 FUNCTION = b"CREATE FUNCTION f() AS $_$ $$ ' ;\nCOPY public.t (id) FROM stdin;\n9\n\\.\n$_$;\n"
 TABLE = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_sql.postgresql.facts.spans import Kind, Span, SpanRecorder, recorded, stages
+from hasteward_sql.postgresql.facts.spans import Span, SpanKind, SpanRecorder, parse_spans, stages
 
 from tests.engines.sql.postgresql.support.postgres_kit import finely_cut
 
@@ -24,7 +24,7 @@ def spans_of(dump: bytes, chunk: int = 4096) -> list[Span]:
     with finely_cut(64):
         for at in range(0, len(dump), chunk):
             recorder.write(memoryview(dump)[at : at + chunk])
-        return recorded([str(span) for span in recorder.spans()], len(dump))
+        return parse_spans([str(span) for span in recorder.spans()], len(dump))
 
 
 def kinds(dump: bytes) -> str:
@@ -37,17 +37,17 @@ def test_the_cuts_are_the_same_however_the_bytes_arrive_and_whatever_they_look_l
     function = b"CREATE FUNCTION s.f() AS $_$\n$$;\n" + LARGE + ROWS + KEY + b"$_$;\n"
     comment = b"COMMENT ON INDEX s.i IS 'it''s;\n" + INDEX + b"';\n"
     wanted = [
-        (Kind.SETTINGS, HEAD),
-        (Kind.SERIAL, function + TABLES),
-        (Kind.TABLES, SMALL),
-        (Kind.COPY, LARGE),
-        (Kind.ROWS, ROWS),
-        (Kind.KEYS, KEY),
-        (Kind.INDEXES, INDEX + comment),
-        (Kind.FOREIGN, FOREIGN),
-        (Kind.VALID, b""),
-        (Kind.SERIAL, b"ALTER TABLE s.b ENABLE ROW LEVEL SECURITY;\n"),
-        (Kind.END, END),
+        (SpanKind.SETTINGS, HEAD),
+        (SpanKind.SERIAL, function + TABLES),
+        (SpanKind.TABLES, SMALL),
+        (SpanKind.COPY, LARGE),
+        (SpanKind.ROWS, ROWS),
+        (SpanKind.KEYS, KEY),
+        (SpanKind.INDEXES, INDEX + comment),
+        (SpanKind.FOREIGN, FOREIGN),
+        (SpanKind.VALID, b""),
+        (SpanKind.SERIAL, b"ALTER TABLE s.b ENABLE ROW LEVEL SECURITY;\n"),
+        (SpanKind.END, END),
     ]
 
     found = spans_of(b"".join(text for _, text in wanted), chunk)
@@ -83,12 +83,12 @@ def test_nothing_moves_past_a_statement_of_another_kind() -> None:
     found = spans_of(HEAD + TABLES + SMALL + LARGE + ROWS + INDEX + space + INDEX + view + INDEX + END)
 
     assert [(kind, len(group)) for kind, group in stages(found)] == [
-        (Kind.SERIAL, 2),
-        (Kind.ROWS, 3),
-        (Kind.INDEXES, 3),
-        (Kind.SERIAL, 1),
-        (Kind.INDEXES, 1),
-        (Kind.END, 1),
+        (SpanKind.SERIAL, 2),
+        (SpanKind.ROWS, 3),
+        (SpanKind.INDEXES, 3),
+        (SpanKind.SERIAL, 1),
+        (SpanKind.INDEXES, 1),
+        (SpanKind.END, 1),
     ]
 
 
@@ -114,4 +114,4 @@ def test_a_small_dump_is_not_cut() -> None:
 
 @pytest.mark.parametrize("lines", [["serial 9 0"], ["of-a-later-version 10 0"], ["serial"]])
 def test_spans_that_are_not_understood_or_do_not_cover_the_section_are_not_used(lines: list[str]) -> None:
-    assert recorded(lines, 10) == []
+    assert parse_spans(lines, 10) == []

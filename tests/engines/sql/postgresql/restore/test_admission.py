@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import Refused, RunFailed, Verdict
+from hasteward import CheckStatus, Refused, RunFailed
 from hasteward.cli.main import main
 from hasteward_lab.repository import write_repository
 from hasteward_sql.postgresql.facts.quoting import literal
@@ -69,7 +69,7 @@ def test_doctor_and_the_plan_name_a_rejected_login(
     with pytest.raises(RunFailed, match="rejects the login") as caught:
         keeper.restore(db_user=user)
 
-    (warning,) = (check for check in checks if check.verdict is Verdict.WARNING)
+    (warning,) = (check for check in checks if check.verdict is CheckStatus.WARNING)
     assert "Peer authentication failed" in warning.what
     assert caught.value.hint.endswith(flag)
     assert (keeper.approval.plans, server.names()) == ([], ["shop"])
@@ -80,7 +80,7 @@ def test_doctor_names_it_beside_a_database_that_is_not_admitted(server: Postgres
 
     checks = plugin.checks(keeper.context(db_user="customer"), CLUSTER)
 
-    assert any("rejects customer" in check.what for check in checks if check.verdict is Verdict.WARNING)
+    assert any("rejects customer" in check.what for check in checks if check.verdict is CheckStatus.WARNING)
 
 
 def test_the_restore_that_ls_prints_runs_under_the_account_of_the_backup(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward_sql.postgresql.facts.statements import edited
-from hasteward_sql.postgresql.restore.attempts import AttemptedContent, report, reported
+from hasteward_sql.postgresql.restore.edits.attempts import AttemptedContent, parse_report, report
 
 from tests.engines.sql.postgresql.support import regress_kit
 from tests.engines.sql.postgresql.support.postgres_kit import programs_of
@@ -30,7 +30,7 @@ def test_nothing_of_the_regression_database_is_left_out() -> None:
         output = server.psql(b"".join(edited([plain.encode()], edit)).decode() + report("t"), "attempted")
         edit.end()
 
-        assert reported(output, "t") == []
+        assert parse_report(output, "t") == []
         assert sorted(dump("attempted").splitlines()) == sorted(dump("plain").splitlines())
     finally:
         oracle.stop()

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hasteward import MAY_SKIP, OBJECT_FAILED, RunFailed
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import DATABASES, Postgres, drill, finely_cut

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from hasteward import KeptKind, Plan, Refused, RestoreOptions, RunFailed
-from hasteward.domain.kept import Unwanted
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.kept import discard, list_kept
-from hasteward.pipelines.restore import RestoreParameters, restore
-from hasteward.pipelines.verify import VerifyParameters, verify
+from hasteward.domain.restore.kept_data import Unwanted
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.discard.run import discard, list_kept
+from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.verify.run import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_sql.postgresql.facts.quoting import literal
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from hasteward import HastewardError, RestoreOptions
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, exported, restore_from
 from tests.engines.standalone.support.standalone_kit import CLUSTER, Death, DyingHost, Watched

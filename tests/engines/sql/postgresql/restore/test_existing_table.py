@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from hasteward import HastewardError, Refused, RestoreOutcome, RunFailed
-from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.kept import list_kept
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.pipelines.discard.run import list_kept
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, debian, exported, programs_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grant_sql, grants_in_order
+from hasteward_sql.postgresql.facts.memberships import grant_or_fallback, grant_sql, grants_in_order
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.restore import split_memberships
 

@@ -45,7 +45,7 @@ def oracle() -> Iterator[Oracle]:
 def test_databases_that_are_created_together_are_as_they_were(
     oracle: Oracle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hasteward_sql.postgresql.restore.load._BATCH", 3)
+    monkeypatch.setattr("hasteward_sql.postgresql.restore.load.snapshot._BATCH", 3)
     server = oracle.server("source")
     server.psql(DATABASES)
     keeper, before = oracle.keeper(server), look(server)

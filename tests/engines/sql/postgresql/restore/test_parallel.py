@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from hasteward import Progress, RunFailed, StepDone, Unproven
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
@@ -211,7 +211,7 @@ def test_a_stall_timeout_that_grows_with_the_work_stays_within_what_can_be_waite
     shop: Any, keeper: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each byte counts as 256 MiB, as if the database had many terabytes."""
-    monkeypatch.setattr("hasteward_sql.postgresql.restore.database._PATIENCE", 1)
+    monkeypatch.setattr("hasteward_sql.postgresql.restore.load.database._PATIENCE", 1)
 
     keeper.restore("second", "shop", keep_old=False)
 

@@ -6,19 +6,19 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward.domain.manifest import Section
+from hasteward.domain.snapshots.manifest import Section
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.restore import describe_swap
+from hasteward_sql.postgresql.restore.model import DatabaseRestore, LiveDatabase
 from hasteward_sql.postgresql.restore.plan import (
-    Live,
+    DatabaseUsage,
     Replacement,
     RestoreFacts,
     activity_notes,
     restore_plan,
 )
-from hasteward_sql.postgresql.restore.sql import create_database
-from hasteward_sql.postgresql.restore.survey import describe_activity
-from hasteward_sql.postgresql.restore.target import Item, LiveDatabase
+from hasteward_sql.postgresql.restore.scripts.databases import create_database
+from hasteward_sql.postgresql.restore.server.survey import describe_activity
 
 WORDS = RestoreFacts(
     snapshot="abcdef0123",
@@ -35,14 +35,16 @@ WORDS = RestoreFacts(
 @pytest.mark.parametrize(
     ("live", "said"),
     [
-        (Live(17 * MIB, 0, (), "quiet"), "database app (17 MiB) as it is now; kept as old_app"),
+        (DatabaseUsage(17 * MIB, 0, (), "quiet"), "database app (17 MiB) as it is now; kept as old_app"),
         (
-            Live(17 * MIB, 1, ("psql",), "quiet"),
+            DatabaseUsage(17 * MIB, 1, ("psql",), "quiet"),
             "database app (17 MiB, 1 session) as it is now; kept as old_app",
         ),
     ],
 )
-def test_a_plan_names_what_goes_out_of_service_and_notes_how_it_was_used(live: Live, said: str) -> None:
+def test_a_plan_names_what_goes_out_of_service_and_notes_how_it_was_used(
+    live: DatabaseUsage, said: str
+) -> None:
     databases = [Replacement("app", "old_app", live), Replacement("new", "old_new", None)]
 
     plan = restore_plan(databases, WORDS)
@@ -88,7 +90,7 @@ def test_only_what_was_swapped_is_called_so() -> None:
         subscriptions=(),
     )
     section = Section("database", "app", 0, 1, "sha256", "")
-    old = Item("app", "new_1", "old_app", section, {}, live)
+    old = DatabaseRestore("app", "new_1", "old_app", section, {}, live)
     free = replace(old, name="free", live=None)
 
     assert describe_swap([old]) == "swapped in one transaction: app"
@@ -120,7 +122,7 @@ def test_a_database_is_created_with_the_locale_it_had(
         "icu_locale": locale,
         "icu_rules": None,
     }
-    sql = create_database(Item("app", "new", "old", None, entry, None), "run", major)  # type: ignore[arg-type]
+    sql = create_database(DatabaseRestore("app", "new", "old", None, entry, None), "run", major)  # type: ignore[arg-type]
 
     assert (words in sql) if words else ("LOCALE_PROVIDER" not in sql)
     assert 'OWNER "o""wner"' in sql

@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from hasteward import HastewardError, HostRef, InvalidInput, Refused, RunFailed, Unproven, Untried, Warned
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.ports.context import Tuning
-from hasteward_sql.postgresql.collect.waits import missing_standby
-from hasteward_sql.postgresql.facts.configuration import configuration_line, like_the_source
-from hasteward_sql.postgresql.facts.errors import is_of_rights, what_to_provide
+from hasteward_sql.postgresql.collect.lock_diagnosis import missing_standby
+from hasteward_sql.postgresql.facts.configuration import configuration_line, settings_like_source
+from hasteward_sql.postgresql.facts.errors import is_privilege_error, what_to_provide
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, drill
 from tests.engines.standalone.support import standalone_kit
@@ -52,7 +52,7 @@ LOCKS = {"max_locks_per_transaction": "1024"}
     ],
 )
 def test_a_manifest_sets_only_what_is_harmless(recorded: object, taken: dict[str, str]) -> None:
-    assert like_the_source(recorded, {"vectors"}, GIB) == LOCKS | taken
+    assert settings_like_source(recorded, {"vectors"}, GIB) == LOCKS | taken
 
 
 def test_a_value_stays_within_its_quotes() -> None:
@@ -82,11 +82,11 @@ def test_a_value_stays_within_its_quotes() -> None:
 )
 def test_an_environment_error_says_what_to_provide(said: str, hint: str) -> None:
     assert what_to_provide(said, "SET").startswith(hint)
-    assert not is_of_rights(said)
+    assert not is_privilege_error(said)
 
 
 def test_an_error_of_rights_is_known_in_every_language() -> None:
-    assert is_of_rights(
+    assert is_privilege_error(
         "psql:8:1: WARNUNG:  01007: x\npsql:8:9: FEHLER:  42501: keine Berechtigung\nORT:  f, a.c:1"
     )
 

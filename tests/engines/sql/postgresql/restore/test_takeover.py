@@ -11,7 +11,7 @@ from office import until
 
 from hasteward import Refused, RestoreOptions
 from hasteward.adapters.system import SystemClock
-from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import TakeoverOptions
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, debian, restore_from

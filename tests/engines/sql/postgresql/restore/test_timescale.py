@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.verdict import VerdictResult
+from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support.postgres_comparison_kit import Shop, summary
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, drill

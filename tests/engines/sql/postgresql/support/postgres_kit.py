@@ -21,11 +21,11 @@ import pytest
 from local_servers import free_port
 
 from hasteward import ExportOptions, RestoreOptions
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.export import export
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
-from hasteward.pipelines.verdict import VerifyResult
-from hasteward.pipelines.verify import VerifyParameters, verify
+from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.pipelines.export.run import export
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.verify.run import VerifyParameters, verify
+from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 from hasteward_sql.postgresql.facts import spans
@@ -214,7 +214,7 @@ def finely_cut(block: int = spans.BLOCK) -> Iterator[None]:
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(spans, "BLOCK", block)
-        patch.setattr(spans, "SESSION", 0)
+        patch.setattr(spans, "SESSION_WORK", 0)
         yield
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from decimal import Decimal
 from typing import Any
 
-from hasteward.domain.quota import amount, side_and_resource, usage
+from hasteward.domain.quota import parse_quantity, pod_usage, side_and_resource
 from hasteward_lab.api.errors import ApiError
 
 Object = dict[str, Any]
@@ -25,9 +25,9 @@ def admit(plural: str, item: Object, quotas: list[Object], others: list[Object])
             raise _forbidden(plural, item, f"failed quota: {name}: must specify {'; '.join(lacking)}")
         wanted = {key: _usage(item, key) for key in keys}
         used = {key: sum((_usage(one, key) for one in counted), Decimal()) for key in keys}
-        over = [key for key in keys if wanted[key] and used[key] + wanted[key] > amount(limited[key])]
+        over = [key for key in keys if wanted[key] and used[key] + wanted[key] > parse_quantity(limited[key])]
         if over:
-            hard = {key: amount(limited[key]) for key in over}
+            hard = {key: parse_quantity(limited[key]) for key in over}
             said = [",".join(f"{key}={_written(row[key])}" for key in over) for row in (wanted, used, hard)]
             text = "exceeded quota: {}, requested: {}, used: {}, limited: {}".format(name, *said)
             raise _forbidden(plural, item, text)
@@ -48,8 +48,10 @@ def _counted(items: list[Object]) -> list[Object]:
 
 def _usage(item: Object, key: str) -> Decimal:
     if key not in _OF_CLAIMS:
-        return usage(item["spec"], key)
-    return amount(item["spec"]["resources"]["requests"]["storage"] if key == "requests.storage" else 1)
+        return pod_usage(item["spec"], key)
+    return parse_quantity(
+        item["spec"]["resources"]["requests"]["storage"] if key == "requests.storage" else 1
+    )
 
 
 def _without(spec: Object, key: str) -> str:
@@ -66,8 +68,8 @@ def _without(spec: Object, key: str) -> str:
 
 def _written(value: Decimal) -> str:
     for unit in ("Gi", "Mi", "Ki", "", "m"):
-        if value and not value % amount(f"1{unit}"):
-            return f"{int(value / amount(f'1{unit}'))}{unit}"
+        if value and not value % parse_quantity(f"1{unit}"):
+            return f"{int(value / parse_quantity(f'1{unit}'))}{unit}"
     return "0"
 
 

@@ -13,14 +13,14 @@ from pathlib import Path
 
 from hasteward.app.run import run
 from hasteward.app.world import World
-from hasteward.builtin.operator.job_body import JobSettings
+from hasteward.builtin.operator.runners.job_body import JobSettings
 from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.domain.capability import Capability, EngineInfo, Right, Supported, Unsupported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Reading
 from hasteward.domain.report import Assessment, Authority, Health, TriageReport
 from hasteward.hookspecs import EngineSpec, hookimpl
-from hasteward.kit.clusters import list_clusters
+from hasteward.kit.kubernetes.discovery import list_clusters
 from hasteward.ports.context import EngineContext
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access

@@ -21,12 +21,12 @@ from typing import Any, cast
 import yaml
 from aiohttp import web
 
-from hasteward.app.summary import Summary, text_of
+from hasteward.app.output.summary import Summary, text_of
 from hasteward.builtin.operator.policies.objects import policy_spec
-from hasteward.builtin.operator.policies.promised import promises
-from hasteward.builtin.operator.policies.promises import ANNOTATION, annotation_of
+from hasteward.builtin.operator.policies.records import ANNOTATION, annotation_of
 from hasteward.builtin.operator.policies.rules import PREFIX, PolicySpec, cluster_policy
-from hasteward.builtin.operator.statuses import policy_status
+from hasteward.builtin.operator.policies.scheduled_tasks import promises
+from hasteward.builtin.operator.publishing.statuses import policy_status
 from hasteward.domain.errors import ExitCode
 from hasteward.scheduling.promise import PromiseRecord, TaskKind
 from hasteward_lab.api import app

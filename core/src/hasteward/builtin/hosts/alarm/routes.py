@@ -13,7 +13,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from hasteward.adapters.ping import checked_url, with_suffix
-from hasteward.app.news import checked_urls
+from hasteward.app.observing.notifications import checked_urls
 
 _SMTP_PORT = 25
 _ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"})

@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 @hookimpl
 def named_clusters(inputs: Inputs) -> list[NamedCluster]:
     """Return a cluster for each labelled container, including those that have gone."""
-    from hasteward.cli.clusters import has_containers
+    from hasteward.cli.inference.clusters import has_containers
 
     if not has_containers(inputs.settings.file):
         return []
-    from hasteward.builtin.hosts.containers.labelled import Containers
+    from hasteward.builtin.hosts.containers.discovery import Containers
 
     return Containers(inputs.settings.file, inputs.execution).clusters()
 

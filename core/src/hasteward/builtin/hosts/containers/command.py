@@ -19,7 +19,7 @@ def _text(data: ContainersData, paint: Paint) -> Iterable[str]:
     """Yield the table of containers, their errors, and a hint about unlabelled databases."""
     from hasteward.cli.render.hints import hint_lines
     from hasteward.cli.render.units import table
-    from hasteward.domain.container import LABEL_PREFIX
+    from hasteward.domain.hosts.container import LABEL_PREFIX
 
     if not data.containers:
         yield "No container has a label of hasteward or a database."

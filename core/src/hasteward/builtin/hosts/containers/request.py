@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
-from hasteward.app.report import error_data
-from hasteward.app.results import ErrorData
-from hasteward.builtin.hosts.containers.labelled import Containers, Seen
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ErrorData
+from hasteward.builtin.hosts.containers.discovery import Containers, SeenContainer
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ class ContainersRequest:
         return ContainersData(tuple(map(_container_data, Containers(self.file, run).seen())))
 
 
-def _container_data(seen: Seen) -> ContainerData:
+def _container_data(seen: SeenContainer) -> ContainerData:
     policy, problem = (seen.table.policy, seen.table.problem) if seen.table else ("", None)
     error = error_data(problem) if problem else None
     return ContainerData(seen.name, seen.container, seen.what, policy, seen.state, error)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 @hookimpl
 def evidence(inputs: Inputs) -> list[Evidence]:
     """Report the servers and container data on this machine that no backup covers."""
-    from hasteward.builtin.hosts.first_config.uncovered import uncovered
+    from hasteward.builtin.hosts.first_config.uncovered_data import uncovered
     from hasteward.scheduling.evidence import Evidence
 
     facts = tuple(uncovered(inputs))

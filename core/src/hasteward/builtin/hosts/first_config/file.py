@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from hasteward.config.file import TABLES
-from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.option import Value
 from hasteward.ports.request import ClusterRequest
 
@@ -94,7 +94,7 @@ def sections(document: Document) -> Iterator[tuple[str, Document]]:
     yield "", document
     for kind in TABLES:
         for name, table in document.get(kind, {}).items():
-            key = name if re.fullmatch("[A-Za-z0-9_-]+", name) else literal(name)
+            key = name if re.fullmatch("[A-Za-z0-9_-]+", name) else toml_value(name)
             yield f"[{kind}.{key}]", table
 
 
@@ -116,7 +116,7 @@ def toml_of(document: Document, shown: Callable[[str, Value], Value]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def literal(value: Value) -> str:
+def toml_value(value: Value) -> str:
     """Return a value as TOML on one line, such as ``["a", "b"]``. Raise InvalidInput if it contains None."""
     import tomlkit  # late, because ``get status`` imports this module too
 
@@ -140,7 +140,7 @@ def _portable_escape(escape: re.Match[str]) -> str:
 def assignments(values: Mapping[str, Value]) -> Iterator[str]:
     """Yield a TOML line ``key = value`` for each value. Raise InvalidInput if one is not UTF-8."""
     for key, value in values.items():
-        text = literal(value)
+        text = toml_value(value)
         if re.search("[\ud800-\udfff]", text):
             raise InvalidInput(
                 f"{key} {value!a} is not UTF-8, so TOML cannot hold it", code="setting.invalid"

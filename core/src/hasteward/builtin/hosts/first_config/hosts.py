@@ -7,12 +7,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.builtin.fleet.rules import name_of, retirements, unretired
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.prefix import host_name
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
-from hasteward.domain.tags import tag_text
+from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.units import some_of
 
 
@@ -73,7 +73,7 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
     return [BackedUpHost(name, hosts[name], moved[name]) for name in sorted(hosts)]
 
 
-def offers(hosts: Sequence[HostData]) -> Iterator[str]:
+def takeover_hints(hosts: Sequence[HostData]) -> Iterator[str]:
     """Yield hint lines that say, for each host, how this machine can take its place."""
     for host in hosts:
         yield f"the repository has backups of {host}"

@@ -12,7 +12,7 @@ from hasteward.adapters.restic.location import backend_of, local_path
 from hasteward.adapters.restic.password import from_file
 from hasteward.builtin.hosts.first_config.request import FirstConfigRequest
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.notify_probe import warn_of_notify_problems
+from hasteward.cli.notifications.probe import warn_of_notify_problems
 from hasteward.cli.session import Session
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config import password
@@ -64,7 +64,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
         mail,
         from_host=host,
         original_is_gone=gone,
-        generated=bool(new_password) and password.strongest(settings, password.WAYS) is None,
+        generated=bool(new_password) and password.highest_priority(settings, password.WAYS) is None,
         console=console if console and console.interactive and not settings.flag("yes") else None,
     )
 
@@ -113,7 +113,7 @@ def _choose_password(settings: Settings, default_file: Path) -> tuple[Resolved, 
 
     A password is generated if none is given. An existing `default_file` is never replaced.
     """
-    given = password.strongest(settings, password.WAYS)
+    given = password.highest_priority(settings, password.WAYS)
     if given and given.setting.name != password.TEXT:
         return given, ""
     source = Resolved(

@@ -11,20 +11,20 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.restic.location import command_for, local_path
-from hasteward.app.document import Result
-from hasteward.app.own_paths import named_in
+from hasteward.app.output.document import Result
+from hasteward.app.own_paths import paths_in_settings
 from hasteward.builtin.hosts.first_config.file import sections
-from hasteward.builtin.hosts.first_config.former import LastBackup
+from hasteward.builtin.hosts.first_config.former_config import LastBackup
 from hasteward.builtin.hosts.first_config.recovery import Recovery, key_in, words_of
-from hasteward.cli.clusters import named_clusters
 from hasteward.cli.flags import flags
+from hasteward.cli.inference.clusters import named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.config.file import TABLES, read
 from hasteward.config.resolve import HIDDEN, Origin, Resolved, Settings
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.saved import without_passwords
-from hasteward.pipelines.dropped import dated
+from hasteward.domain.text import without_passwords
+from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 
 if TYPE_CHECKING:
     from hasteward.domain.option import Value
@@ -157,7 +157,10 @@ def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[
     """Yield notes about the data that the restores do not put into place."""
     if backup.fuller:
         missing = ", ".join(backup.lacks(backup.fuller))
-        yield f"the newest backup leaves out {missing}; the last one with more is {dated(backup.fuller)}"
+        yield (
+            f"the newest backup leaves out {missing};"
+            f" the last one with more is {describe_snapshot(backup.fuller)}"
+        )
     for options in restores:
         if "into" in options:
             yield f"this machine keeps its system directory; copy what you need from {options['into']}"
@@ -179,7 +182,7 @@ def _missing_here(recovery: Recovery) -> Iterator[str]:
                     if setting == "pre_hook":
                         yield "that refuses restores too: until it is back, put # before pre_hook"
             elif key not in TABLES:
-                paths = named_in([(key, value)])
+                paths = paths_in_settings([(key, value)])
                 missing = (path for path in paths if not os.path.lexists(Path(path).expanduser()))
                 yield from (f"{path} is not here ({setting})" for path in missing)
 

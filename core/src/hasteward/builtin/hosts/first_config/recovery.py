@@ -14,18 +14,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.restic.location import canonical
-from hasteward.builtin.hosts.first_config.file import Document, literal, sections, toml_of
-from hasteward.builtin.hosts.first_config.former import former_config
+from hasteward.builtin.hosts.first_config.file import Document, sections, toml_of, toml_value
+from hasteward.builtin.hosts.first_config.former_config import former_config
 from hasteward.cli.catalog import Catalog
 from hasteward.config import password
 from hasteward.config.file import TABLES
+from hasteward.config.redaction import ADDRESSES, JOB_KEYS
 from hasteward.config.resolve import HIDDEN
-from hasteward.config.saved import ADDRESSES, JOB_KEYS
 from hasteward.config.setting import Kind, KnownSettings, engine_settings
-from hasteward.domain.command_secrets import masked_text, masked_words, secrets_in
+from hasteward.domain.hosts.command_secrets import masked_text, masked_words, secrets_in
+from hasteward.domain.hosts.prefix import host_name, is_this_machine
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.prefix import host_name, is_this_machine
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -98,7 +98,7 @@ class Recovery:
             for key in values.keys() - {*TABLES, *ADDRESSES, "backups_path"}:
                 if values[key] is None:
                     continue
-                text = _PLAIN_PASSWORD.sub(rf"\1:{HIDDEN}@", literal(values[key]))
+                text = _PLAIN_PASSWORD.sub(rf"\1:{HIDDEN}@", toml_value(values[key]))
                 if without_passwords(text) != text:
                     values[key] = None
 
@@ -185,7 +185,7 @@ class Recovery:
         """Return the new configuration file. If it is to be `shown`, addresses and passwords are masked."""
         text = toml_of(self.document, _masked if shown else lambda _key, value: value)
         head = "The configuration" if self.gone else "A copy of the data"
-        text = f"# {head} of {literal(self.host)}, from its backups.\n{text}"
+        text = f"# {head} of {toml_value(self.host)}, from its backups.\n{text}"
         return without_passwords(text) if shown else text
 
     def _settings_to_review(self) -> list[str]:
@@ -202,7 +202,7 @@ class Recovery:
                 )
                 # the options of an engine can name a server, and the file that is sent to it as a password
                 if runs_or_sends or (setting.engine and values not in local_tables):
-                    descriptions.append(f"{key_in(key, where)} ({literal(_masked(key, value))})")
+                    descriptions.append(f"{key_in(key, where)} ({toml_value(_masked(key, value))})")
         return descriptions
 
     def plan(self, file: Path, aside: Path | None) -> Plan:

@@ -16,17 +16,23 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import output_file
-from hasteward.app.document import Result
-from hasteward.app.results import PlanData
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import PlanData
 from hasteward.builtin.doctor.readiness import check_cluster
-from hasteward.builtin.hosts.containers.labelled import find_program
+from hasteward.builtin.hosts.containers.discovery import find_program
 from hasteward.builtin.hosts.first_config.file import table_name, text_of
-from hasteward.builtin.hosts.first_config.hosts import BackedUpHost, HostData, hosts_in, named_host, offers
+from hasteward.builtin.hosts.first_config.hosts import (
+    BackedUpHost,
+    HostData,
+    hosts_in,
+    named_host,
+    takeover_hints,
+)
 from hasteward.builtin.hosts.first_config.next_steps import RecoveryData, next_steps
 from hasteward.builtin.hosts.first_config.recovery import Recovery
 from hasteward.builtin.hosts.first_config.survey import survey
 from hasteward.config import password
-from hasteward.domain.check import Verdict
+from hasteward.domain.check import CheckStatus
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
@@ -36,9 +42,9 @@ from hasteward.domain.errors import (
     RepositoryMissing,
     WrongPassword,
 )
+from hasteward.domain.hosts.prefix import host_name
 from hasteward.domain.option import Value
-from hasteward.domain.prefix import host_name
-from hasteward.domain.saved import without_passwords
+from hasteward.domain.text import without_passwords
 from hasteward.ports.host import HostRef
 from hasteward.ports.protection import AppendOnlyStore
 from hasteward.ports.request import ClusterRequest, PasswordText, RepositoryRequest
@@ -240,7 +246,7 @@ class FirstConfigRequest:
         if not (discovered or containers):
             raise InvalidInput(
                 "no installed engine finds anything to back up on this machine",
-                hint="\n".join(["start the database server, or give --directory", *offers(hosts)]),
+                hint="\n".join(["start the database server, or give --directory", *takeover_hints(hosts)]),
                 code="config.nothing_found",
             )
         append_only = self._is_append_only(run)
@@ -326,7 +332,7 @@ def _first_problem(run: Execution, request: ClusterRequest) -> tuple[str, str]:
     """Return the first problem that the engine's checks find, and its remedy; two empty strings if none."""
     defaults = {option.name: option.default for option in run.engine(request).options}
     for check in check_cluster(run, replace(request, options={**defaults, **request.options})):
-        if check.verdict is Verdict.PROBLEM:
+        if check.verdict is CheckStatus.PROBLEM:
             return check.what, check.remedy
     return "", ""
 

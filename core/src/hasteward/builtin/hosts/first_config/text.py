@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.hosts.first_config.hosts import offers
-from hasteward.cli.human import dry_run, facts
+from hasteward.builtin.hosts.first_config.hosts import takeover_hints
+from hasteward.cli.common_text import dry_run, facts
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
 
@@ -67,7 +67,7 @@ def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
             yield f"  hint: options go into [clusters.{cluster.name}], such as secret_file for --secret-file"
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"
-    yield from indented_hint("\n".join(offers(data.hosts)))
+    yield from indented_hint("\n".join(takeover_hints(data.hosts)))
     if data.dry_run:
         yield from dry_run(None, paint)
         return

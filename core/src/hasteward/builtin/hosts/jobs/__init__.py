@@ -9,7 +9,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 if TYPE_CHECKING:
     from hasteward.builtin.fleet.contents import Listings
     from hasteward.cli.inputs import Inputs
-    from hasteward.domain.retention_policy import ConfiguredRetention
+    from hasteward.domain.backups.retention_policy import ConfiguredRetention
     from hasteward.scheduling.evidence import Evidence
 
 
@@ -36,7 +36,7 @@ def commands() -> tuple[CommandSpec, ...]:
 @hookimpl
 def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
     """Return the retention of the prune jobs for the repository that `inputs` name."""
-    from hasteward.builtin.hosts.jobs.retention import retentions
+    from hasteward.builtin.hosts.jobs.config.retention import retentions
 
     return tuple(retentions(inputs))
 
@@ -47,6 +47,6 @@ def evidence_of_jobs(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]
     """Return the evidence for ``get status`` on whether the jobs have done what is scheduled."""
     if not inputs.settings.file.tables.get("jobs"):
         return ()
-    from hasteward.builtin.hosts.jobs.evidence import job_evidence
+    from hasteward.builtin.hosts.jobs.reporting.evidence import job_evidence
 
     return tuple(job_evidence(inputs, listings))

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING
 
 from hasteward.adapters.programs import ProgramExit
 from hasteward.adapters.system import SystemClock, leave_no_core_dump
+from hasteward.app.output.results import Envelope
 from hasteward.app.relay import Relay, replay
-from hasteward.app.results import Envelope
 from hasteward.app.world import World
 from hasteward.cli.signals import Stopped
 from hasteward.domain.errors import ExitCode, RunFailed
@@ -40,7 +40,7 @@ _GRACE_SECONDS = 120.0
 _POLL_SECONDS = 0.2
 
 
-def packed(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
+def pickle_job(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
     """Pickle a job and its context for a child process; None if a plugin's request cannot be pickled."""
     bare = replace(job, hooks=None, explain=None, reason_to_skip=None)
     world = outer.world
@@ -50,7 +50,7 @@ def packed(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
         return None
 
 
-def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callable[[], bool]) -> Envelope:
+def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Callable[[], bool]) -> Envelope:
     """Run a pickled job in a child process, and return its answer.
 
     The child is stopped after `seconds` or when `stop` returns True, and killed if its cleanup takes too

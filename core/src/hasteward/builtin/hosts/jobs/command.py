@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.hosts.jobs.choice import work
+    from hasteward.builtin.hosts.jobs.selection import work
 
     return work(inputs)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.builtin.hosts.jobs.settings import NEVER, TIMING
 from hasteward.cli.command import Command, Work
 from hasteward.domain.errors import ExitCode
@@ -58,9 +58,9 @@ class ScheduledJobs(Result):
 
 def scheduled_jobs(inputs: Inputs) -> tuple[ScheduledJob, ...]:
     """Return the configured jobs with their last and next run. Raises InvalidInput for an invalid file."""
-    from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
-    from hasteward.builtin.hosts.jobs.retention import kept_backups
-    from hasteward.builtin.hosts.jobs.tables import Jobs
+    from hasteward.builtin.hosts.jobs.config.retention import kept_backups
+    from hasteward.builtin.hosts.jobs.config.tables import Jobs
+    from hasteward.builtin.hosts.jobs.state.history import JobHistory, next_time
 
     if not inputs.settings.file.tables.get("jobs"):
         return ()

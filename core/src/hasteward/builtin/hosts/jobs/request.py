@@ -10,11 +10,9 @@ from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.report import envelope, known, report
-from hasteward.app.results import Envelope
-from hasteward.builtin.backup.closing import close_leftovers
-from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory
-from hasteward.builtin.hosts.jobs.locks import JobLocks
+from hasteward.app.output.report import as_hasteward_error, envelope, report
+from hasteward.app.output.results import Envelope
+from hasteward.builtin.backup.after_hook import run_pending_hooks
 from hasteward.builtin.hosts.jobs.results import (
     Job,
     JobData,
@@ -24,6 +22,8 @@ from hasteward.builtin.hosts.jobs.results import (
     errors_of,
     why_skipped,
 )
+from hasteward.builtin.hosts.jobs.state.history import KILLED, JobHistory
+from hasteward.builtin.hosts.jobs.state.locks import JobLocks
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, RunFailed
 from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.run import RunInfo, RunOutcome
@@ -67,7 +67,7 @@ class JobsRequest:
 
     def perform(self, run: Execution) -> JobsData:
         """Run each job as a run of its own, with its own id. An interruption ends all of them."""
-        close_leftovers(run)
+        run_pending_hooks(run)
         runner = _JobRunner(self, run)
         watching = self.alarm.watching() if self.alarm else nullcontext()
         with self._locked(run) as refused, watching, suppress(KeyboardInterrupt):
@@ -281,24 +281,24 @@ class _JobRunner:
 
         A child that times out or dies gives a failed answer.
         """
-        from hasteward.builtin.hosts.jobs.child import in_child, packed
+        from hasteward.builtin.hosts.jobs.child import pickle_job, run_in_child
 
         outer = self._run
         begun = self._run.clock.now()
         monotonic_start = self._run.clock.monotonic()
         outer.recorder.emit(PhaseStarted("job", str(job)))
         can_use_child = outer.world.child_processes and not isinstance(job.request, HastewardError)
-        order = packed(job, outer, verbose=self._request.verbose) if can_use_child else None
+        order = pickle_job(job, outer, verbose=self._request.verbose) if can_use_child else None
         if order is None:
             if can_use_child:
                 reporter.emit(Warned("job.unlimited", "its command cannot be stopped, nor given a timeout"))
             return self._run_in_process(job, reporter)
         try:
-            return in_child(order, reporter, job.limits.timeout, self._stopping.is_set)
+            return run_in_child(order, reporter, job.limits.timeout, self._stopping.is_set)
         except Exception as error:  # noqa: BLE001  the outermost frame of this thread
-            close_leftovers(outer)
+            run_pending_hooks(outer)
             # not by a run of its own: observers have heard of this job in the child
-            failure = known(error)
+            failure = as_hasteward_error(error)
             return envelope(
                 command=job.command,
                 run=outer.run.id,

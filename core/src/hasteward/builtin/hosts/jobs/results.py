@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from hasteward.app.document import Result
-from hasteward.app.report import error_data
-from hasteward.app.results import Envelope, ErrorData
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import Envelope, ErrorData
 from hasteward.app.run import Request, run
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.run import RunPart
@@ -16,7 +16,7 @@ from hasteward.ports.request import Confirmation
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.app.hook_programs import HookPrograms
+    from hasteward.app.observing.hook_programs import HookPrograms
     from hasteward.app.world import World
     from hasteward.ports.context import Reporter
 

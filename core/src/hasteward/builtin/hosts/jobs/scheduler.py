@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.hosts.jobs.history import kind_of
+from hasteward.builtin.hosts.jobs.state.history import kind_of
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.queue import Queue

@@ -39,7 +39,7 @@ TIMING = (
     ),
 )
 #: keys of a job's table; those of the same name at the top of the file are for the whole run
-OWN = {
+JOB_SETTINGS = {
     setting.name: setting
     for setting in (
         Setting("schedule", Kind.TEXT, "When it is due."),

@@ -7,17 +7,17 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hasteward.app.run_parts import gaps_of
+from hasteward.app.observing.run_parts import gaps_of
 from hasteward.cli.command import Text
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.console import one_line, pasted
+from hasteward.cli.render.console import complete_line, one_line
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.app.results import Envelope
+    from hasteward.app.output.results import Envelope
     from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData
 
 
@@ -34,7 +34,9 @@ class JobView:
     keys: Mapping[str, str]
 
 
-def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
+def jobs_text(
+    entries: Sequence[JobView], *, quiet: bool = False
+) -> Callable[[JobsData, Paint], Iterable[str]]:
     """Return the function that formats the result of `run`: details, then a table of the jobs.
 
     Details are shown for jobs that failed or have a gap, and for all in a dry run. With `quiet`, the table
@@ -91,7 +93,7 @@ def _answer_lines(
     commands.
     """
     lines = _error_lines(answer, paint) if answer.data is None else text(answer.data, paint)
-    indented = [f"  {pasted(line, complete)}" for line in lines]
+    indented = [f"  {complete_line(line, complete)}" for line in lines]
     return indented + [f"    {line}" for line in key_hints(indented, keys)]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.cli.global_flags import HARMLESS_FLAGS
+from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared.output import METRICS_PORT
 from hasteward.config.resolve import Origin
 from hasteward.config.setting import Kind, per_run
@@ -39,7 +39,7 @@ COMMAND = Command(
     "With --local it needs no Kubernetes: it reads the configuration file every minute and runs its jobs, and"
     " serves metrics only if --metrics-port is given.",
     settings=(LOCAL, METRICS_PORT),
-    data="hasteward.app.results:ServeData",
+    data="hasteward.app.output.results:ServeData",
     examples=("hasteward serve --local --metrics-port 9842",),
     ignores=HARMLESS_FLAGS,
 )

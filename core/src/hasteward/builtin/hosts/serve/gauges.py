@@ -10,21 +10,21 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.fleet.contents import Listings
-from hasteward.builtin.hosts.jobs.evidence import job_evidence
-from hasteward.builtin.hosts.jobs.history import JobAttempt, JobHistory, kind_of, next_time
+from hasteward.builtin.hosts.jobs.reporting.evidence import job_evidence
 from hasteward.builtin.hosts.jobs.results import why_skipped
+from hasteward.builtin.hosts.jobs.state.history import JobAttempt, JobHistory, kind_of, next_time
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.request import ClusterRequest
+from hasteward.scheduling.attention import attention_reasons, breaks_promise
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
-from hasteward.scheduling.verdict import breaks_promise, verdict
 
 if TYPE_CHECKING:
-    from hasteward.app.results import Envelope
+    from hasteward.app.output.results import Envelope
+    from hasteward.builtin.hosts.jobs.config.tables import Jobs, PlannedJob
     from hasteward.builtin.hosts.jobs.results import Job
-    from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
     from hasteward.cli.inputs import Inputs
     from hasteward.ports.context import Clock
     from hasteward.scheduling.queue import Queue
@@ -136,7 +136,7 @@ class Gauges:
 
     def _publish(self, facts: dict[Subject, list[Fact]], now: datetime) -> None:
         """Assess each subject's facts and set its gauges. Clusters that have left the file are forgotten."""
-        reasons = {subject: verdict(own_facts, now) for subject, own_facts in facts.items()}
+        reasons = {subject: attention_reasons(own_facts, now) for subject, own_facts in facts.items()}
         for subject in self._subjects | reasons.keys():
             self._metrics.judged(subject, reasons.get(subject, ()))
             if not isinstance(subject, ClusterRef):

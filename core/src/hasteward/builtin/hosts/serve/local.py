@@ -16,17 +16,17 @@ from functools import partial
 from typing import Any, ClassVar, NamedTuple
 
 from hasteward.app.execution import Execution
-from hasteward.app.observed import check_own_observers
-from hasteward.app.results import Envelope, ServeData
-from hasteward.builtin.backup.closing import close_leftovers
-from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
-from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
-from hasteward.builtin.hosts.jobs.locks import JobLocks
-from hasteward.builtin.hosts.jobs.parts import host_parts, remind
+from hasteward.app.observing.loader import check_own_observers
+from hasteward.app.output.results import Envelope, ServeData
+from hasteward.builtin.backup.after_hook import run_pending_hooks
+from hasteward.builtin.hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward.builtin.hosts.jobs.reporting.run_parts import host_parts, remind
 from hasteward.builtin.hosts.jobs.request import Shared
 from hasteward.builtin.hosts.jobs.results import Job
 from hasteward.builtin.hosts.jobs.scheduler import Scheduler
-from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
+from hasteward.builtin.hosts.jobs.selection import SCHEDULE, select_due_jobs, work_on
+from hasteward.builtin.hosts.jobs.state.history import JobHistory, next_time
+from hasteward.builtin.hosts.jobs.state.locks import JobLocks
 from hasteward.builtin.hosts.serve.gauges import Gauges
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Work
@@ -157,7 +157,7 @@ class _Service:
 
     def _step(self, now: datetime) -> float:
         """Start the due jobs, or else send reminders. Return the seconds to sleep until the next step."""
-        close_leftovers(self._run)
+        run_pending_hooks(self._run)
         self._runs = {thread: active for thread, active in self._runs.items() if thread.is_alive()}
         self._shared.scheduler.queue.limit = self._settings.integer("parallel") or 1
         busy: set[str] = set()
@@ -165,7 +165,7 @@ class _Service:
             busy.update(tuple(active.unfinished_keys))  # a copy, because other threads remove keys
         self.gauges.update(self._file, self._planned, busy, now)
         free = [entry for entry in self._planned if entry.key not in busy]
-        if chosen := self._startable(due(free, now, run=self._run)):
+        if chosen := self._startable(select_due_jobs(free, now, run=self._run)):
             self._start_run(chosen)
         elif not self._reminder.is_alive():
             # in a thread, because no job may wait for a repository that does not answer

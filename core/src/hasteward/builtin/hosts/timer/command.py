@@ -15,7 +15,7 @@ from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.builtin.hosts.timer.units import Call
+    from hasteward.builtin.hosts.timer.units import TimerCall
     from hasteward.cli.inputs import Inputs
 
 SCHEDULER = per_run(
@@ -36,10 +36,10 @@ _DATA = "hasteward.builtin.hosts.timer.request:TimerData"
 _FOREIGN = "Also replace or remove units and cron files that hasteward has not written."
 
 
-def _timer_call(file: Path, inputs: Inputs) -> Call:
+def _timer_call(file: Path, inputs: Inputs) -> TimerCall:
     """Return the command and environment with which the timer runs the due jobs of `file`."""
     from hasteward.builtin.hosts.alarm.folder import Alarm
-    from hasteward.builtin.hosts.timer.units import Call
+    from hasteward.builtin.hosts.timer.units import TimerCall
 
     environment = {name: os.environ[name] for name in _KEPT_VARIABLES if os.environ.get(name)}
     folders = (folder for folder in os.get_exec_path() if folder.startswith("/"))
@@ -51,7 +51,7 @@ def _timer_call(file: Path, inputs: Inputs) -> Call:
     after: list[str] = []
     for engine in inputs.execution.plugins.engines.values():
         after += engine.info.services
-    return Call(argv, environment, str(alarm.script) if alarm else "", tuple(after))
+    return TimerCall(argv, environment, str(alarm.script) if alarm else "", tuple(after))
 
 
 def _warn_of_lost_variables(inputs: Inputs) -> None:
@@ -73,13 +73,13 @@ def _warn_of_lost_variables(inputs: Inputs) -> None:
 def _install_work(inputs: Inputs) -> Work:
     """Check the configuration file and the environment, and return the work of ``timer install``."""
     from hasteward.adapters.restic.program import find_program
-    from hasteward.builtin.hosts.jobs.alarm import update_alarm
-    from hasteward.builtin.hosts.jobs.tables import Jobs
+    from hasteward.builtin.hosts.jobs.config.tables import Jobs
+    from hasteward.builtin.hosts.jobs.reporting.alarm import update_alarm
     from hasteward.builtin.hosts.timer.request import InstallTimerRequest
     from hasteward.builtin.hosts.timer.schedulers import schedulers
     from hasteward.builtin.hosts.timer.text import installed
     from hasteward.cli.catalog import Catalog
-    from hasteward.cli.notify_probe import warn_of_notify_problems
+    from hasteward.cli.notifications.probe import warn_of_notify_problems
     from hasteward.config.resolve import resolve_job
 
     settings = inputs.settings

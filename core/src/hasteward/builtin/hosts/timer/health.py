@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.hosts.alarm.folder import DEATHS, Alarm
 from hasteward.builtin.hosts.timer.schedulers import SystemScheduler, schedulers
-from hasteward.builtin.hosts.timer.units import Call, installed_call
+from hasteward.builtin.hosts.timer.units import TimerCall, installed_call
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.scheduling.evidence import Evidence, Obstacle
 
@@ -50,12 +50,12 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
                 summary = DEATHS.get(_recorded_failure(call), "timer does not work")
                 yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
     if file.tables.get("jobs") and not has_timer:
-        from hasteward.builtin.hosts.timer.unstarted import unstarted_evidence
+        from hasteward.builtin.hosts.timer.unstarted_jobs import unstarted_evidence
 
         yield from unstarted_evidence(inputs, listings)
 
 
-def _warn_of_other_file(inputs: Inputs, call: Call) -> None:
+def _warn_of_other_file(inputs: Inputs, call: TimerCall) -> None:
     """Warn that the timer runs another configuration file than the one found by default.
 
     A user who names no file would take the status for that of the timer's jobs.
@@ -66,7 +66,9 @@ def _warn_of_other_file(inputs: Inputs, call: Call) -> None:
         inputs.execution.warn("config.hidden", text)
 
 
-def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool) -> tuple[str, str] | None:
+def problem_of(
+    scheduler: SystemScheduler, call: TimerCall | None, *, with_jobs: bool
+) -> tuple[str, str] | None:
     """Return what is wrong with an installed timer, and the remedy; None if it works.
 
     `call` is None if hasteward has not written the timer. With `with_jobs`, a unit that has failed only
@@ -86,11 +88,11 @@ def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool
     return None
 
 
-def _recorded_failure(call: Call | None) -> str:
+def _recorded_failure(call: TimerCall | None) -> str:
     """Return the failure that the timer's alarm script has recorded: a key of `DEATHS`, or ""."""
     return Alarm(Path(call.alarm).parent).recorded_failure() if call and call.alarm else ""
 
 
-def command_for(words: str, call: Call) -> str:
+def command_for(words: str, call: TimerCall) -> str:
     """Return a command with the timer's configuration file."""
     return f"hasteward {words} --config {shlex.quote(call.config)}"

@@ -9,11 +9,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Result
+from hasteward.app.output.document import Result
 from hasteward.builtin.hosts.alarm.folder import Alarm
 from hasteward.builtin.hosts.timer.health import command_for, problem_of
 from hasteward.builtin.hosts.timer.schedulers import SystemScheduler
-from hasteward.builtin.hosts.timer.units import MARK, Call, installed_call
+from hasteward.builtin.hosts.timer.units import MARK, TimerCall, installed_call
 from hasteward.domain.errors import DependencyError, ExitCode, Refused
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ class InstallTimerRequest:
     command: ClassVar[str] = "timer install"
     schedulers: Sequence[SystemScheduler]
     name: str
-    call: Call
+    call: TimerCall
     trusted: Sequence[Path]
     force: bool
     update: Callable[[Alarm], None] = lambda _: None
@@ -85,7 +85,7 @@ class InstallTimerRequest:
         problem, hint = chosen.obstacle() or ("", "")
         return TimerData(files, removed, problem, hint)
 
-    def _install_alarm(self, run: Execution, written: Call | None) -> bool:
+    def _install_alarm(self, run: Execution, written: TimerCall | None) -> bool:
         """Install the alarm script, and return whether the timer can use it. A failure is only a warning.
 
         `written` is the call as it stands in the timer's text, which may have left the alarm out.

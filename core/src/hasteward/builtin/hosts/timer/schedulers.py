@@ -41,7 +41,7 @@ class SystemScheduler(Protocol):
     def is_running(self) -> bool:
         """Whether the scheduler is running for this user."""
 
-    def texts(self, call: units.Call) -> dict[str, str]:
+    def texts(self, call: units.TimerCall) -> dict[str, str]:
         """Return the texts of a timer that starts `call`, by place. Nothing is written."""
 
     def installed(self) -> dict[str, str]:
@@ -89,7 +89,7 @@ class Systemd:
         reachable = self._is_root or "XDG_RUNTIME_DIR" in self._environment
         return reachable and Path("/run/systemd/system").is_dir()
 
-    def texts(self, call: units.Call) -> dict[str, str]:
+    def texts(self, call: units.TimerCall) -> dict[str, str]:
         """Return the service unit and the timer unit, by path."""
         return {str(self._service): units.service(call, system=self._is_root), str(self._timer): units.TIMER}
 
@@ -181,7 +181,7 @@ class CronFile(_Cron):
 
     _FILE = Path("/etc/cron.d/hasteward")
 
-    def texts(self, call: units.Call) -> dict[str, str]:
+    def texts(self, call: units.TimerCall) -> dict[str, str]:
         """Return the text of the cron file that runs `call` as root, by path."""
         return {str(self._FILE): units.cron_line(call, "root")}
 
@@ -204,7 +204,7 @@ class Crontab(_Cron):
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._environment = {**environment, "LC_ALL": "C"}
 
-    def texts(self, call: units.Call) -> dict[str, str]:
+    def texts(self, call: units.TimerCall) -> dict[str, str]:
         """Return the line that starts `call`, under the place ``crontab``."""
         return {"crontab": units.cron_line(call)}
 

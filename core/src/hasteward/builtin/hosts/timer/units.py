@@ -35,7 +35,7 @@ WantedBy=timers.target
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
+class TimerCall:
     """What the timer starts, and with which variables. The script `alarm` follows it, and the units `after`
     come before it.
     """
@@ -61,7 +61,7 @@ class Call:
                 )
 
 
-def service(call: Call, *, system: bool) -> str:
+def service(call: TimerCall, *, system: bool) -> str:
     """Return the text of the service unit. Only a `system` unit waits for the network and the databases."""
     ordering = ["Wants=network-online.target", f"After={' '.join((*_AFTER, *call.after))}"] if system else []
     alarm = [f"ExecStopPost=-{_command('/bin/sh', call.alarm)}"] if call.alarm else []
@@ -106,7 +106,7 @@ def _quoted(word: str) -> str:
     return escaped if re.fullmatch(r"[\w@%+=:,./-]+", word, re.ASCII) else f'"{escaped}"'
 
 
-def cron_line(call: Call, user: str = "") -> str:
+def cron_line(call: TimerCall, user: str = "") -> str:
     """Return the cron line that starts `call` every five minutes. `user` is needed in /etc/cron.d.
 
     The variables are part of the line, so that no other line gets them.
@@ -126,7 +126,7 @@ def cron_line(call: Call, user: str = "") -> str:
     return " ".join(filter(None, ["*/5 * * * *", user, command])) + "\n"
 
 
-def installed_call(texts: Iterable[str]) -> Call | None:
+def installed_call(texts: Iterable[str]) -> TimerCall | None:
     """Parse the call, without variables, from a timer's units or cron line; None if they are not ours.
 
     The command looks like ``/usr/bin/python -P -m hasteward run --due --quiet --config FILE``.
@@ -145,5 +145,5 @@ def installed_call(texts: Iterable[str]) -> Call | None:
             python_index = words.index("-P") - 1
             file_index = words.index("--config") + 1
             if argv := words[python_index : file_index + 1]:
-                return Call(tuple(argv), {}, alarm)
+                return TimerCall(tuple(argv), {}, alarm)
     return None

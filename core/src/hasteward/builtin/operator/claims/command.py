@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:
     """Yield the result of the worker's last command as JSON, for the pod's log."""
-    from hasteward.app.document import dumps
+    from hasteward.app.output.document import dumps
 
     if data.result:
         yield from dumps(data.result, indent=2).splitlines()
@@ -26,7 +26,7 @@ def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:
 def _work(_inputs: Inputs) -> Work:
     """Build the request of ``hasteward worker``. Raise InvalidInput outside a Job."""
     from hasteward.builtin.operator.claims.worker import WorkerRequest
-    from hasteward.cli.summary import VARIABLE
+    from hasteward.cli.termination_message import VARIABLE
 
     if VARIABLE not in os.environ:
         raise InvalidInput(

@@ -25,7 +25,7 @@ from hasteward.builtin.operator.claims.messages import (
 from hasteward.builtin.operator.claims.older_prune import ANY_PRUNE, with_one_policy
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
-from hasteward.domain.selection import WHOLE
+from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 

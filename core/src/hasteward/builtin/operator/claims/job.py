@@ -11,12 +11,12 @@ from dataclasses import replace
 
 from hasteward.adapters.system import local_zone
 from hasteward.app.execution import Execution
-from hasteward.app.summary import parse as parse_summary
+from hasteward.app.output.summary import parse as parse_summary
 from hasteward.builtin.operator.command import COMMAND, job_settings
-from hasteward.builtin.operator.job_body import JobSettings, job_body, main_container
-from hasteward.builtin.operator.jobs import JOBS
-from hasteward.builtin.operator.pending import PendingJobs, pods_of
 from hasteward.builtin.operator.policies.rules import PREFIX
+from hasteward.builtin.operator.runners.job_body import JobSettings, job_body, main_container
+from hasteward.builtin.operator.runners.jobs import JOBS
+from hasteward.builtin.operator.runners.pending_jobs import PendingJobs, pods_of
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import resolve_job
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed

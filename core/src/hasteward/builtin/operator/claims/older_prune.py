@@ -7,11 +7,11 @@ from itertools import chain
 
 from hasteward.app.execution import Execution
 from hasteward.builtin.backups.request import BackupsRequest
-from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.request import PruneRequest
+from hasteward.builtin.prune.retention_sources import ByHand
+from hasteward.domain.backups.retention_policy import widen_policy
 from hasteward.domain.plan import Plan
-from hasteward.domain.retention_policy import widened
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 
 #: such a Job gives every prune this token, whatever it removes; it refuses any other token itself
 ANY_PRUNE = Plan("prune the repository", ()).token
@@ -33,7 +33,7 @@ def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> P
     policy = request.policy
     retentions = by_hand.retentions(run, request.policy, backups)
     for configured in retentions.policies.values():
-        policy = widened(policy, configured, by_hand.rules, run.begun)
+        policy = widen_policy(policy, configured, by_hand.rules, run.begun)
     sources = sorted(set(chain.from_iterable(retentions.sources.values())))
     if sources:
         text = f"every cluster of this prune gets the retention of {' and '.join(sources)}"

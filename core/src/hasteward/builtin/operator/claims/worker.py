@@ -14,8 +14,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, ClassVar
 
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution
+from hasteward.app.output.document import Result
 from hasteward.app.output_file import Writer
 from hasteward.app.relay import Relay, replay
 from hasteward.app.run import run

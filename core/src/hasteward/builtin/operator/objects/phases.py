@@ -16,18 +16,18 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from hasteward.app.document import stamp
-from hasteward.app.gaps import gaps_of
+from hasteward.app.output.document import stamp
+from hasteward.app.output.gaps import gaps_of
+from hasteward.builtin.operator.objects.authorization import KnownClusters, ObjectObstacle, authorize
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
-from hasteward.builtin.operator.objects.once import TAKEN
-from hasteward.builtin.operator.objects.reach import KnownClusters, ObjectObstacle, reach
-from hasteward.builtin.operator.outcomes import failure_of, result_of, with_hint
+from hasteward.builtin.operator.outcomes import describe_success, failure_of, with_hint
 from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward.builtin.operator.policies.objects import read
-from hasteward.builtin.operator.statuses import condition
+from hasteward.builtin.operator.publishing.statuses import condition
+from hasteward.builtin.operator.restore_lock import TAKEN
 from hasteward.domain.errors import ExitCode, InvalidInput
-from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
-from hasteward.domain.skipped import OBJECT_FAILED, OBJECTS_SKIPPED
+from hasteward.domain.restore.skipped_objects import OBJECT_FAILED, OBJECTS_SKIPPED
+from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
@@ -78,7 +78,7 @@ def state_of(
         spec = _parse_spec(resource, body)
     except InvalidInput as error:
         return ObjectState(Phase.FAILED, "Invalid", error.message)
-    target = reach(spec, meta["namespace"], known)
+    target = authorize(spec, meta["namespace"], known)
     if isinstance(target, ObjectObstacle):
         return ObjectState(Phase.PENDING, target.reason, target.message)
     created = datetime.fromisoformat(meta["creationTimestamp"])
@@ -222,7 +222,7 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     fields["startTime"] = stamp(outcome.begun.replace(microsecond=0))
     fields["completionTime"] = stamp(outcome.ended.replace(microsecond=0))
     if outcome.succeeded:
-        return _succeeded_state(outcome, fields, result_of(task, outcome))
+        return _succeeded_state(outcome, fields, describe_success(task, outcome))
     code, message = failure_of(task, outcome)
     if code in SAVED_WITH_GAP or code == OBJECTS_SKIPPED:
         return _succeeded_state(outcome, fields, message, partial_code=code)

@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.cli.global_flags import GLOBAL_FLAGS
+from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE, WATCH
 from hasteward.domain.errors import ExitCode
 

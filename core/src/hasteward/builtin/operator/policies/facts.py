@@ -9,16 +9,16 @@ from dataclasses import replace
 from datetime import datetime
 
 from hasteward.builtin.operator.policies.kinds import location_of
-from hasteward.builtin.operator.policies.promised import gaps
-from hasteward.builtin.operator.policies.promises import Records, is_missing
+from hasteward.builtin.operator.policies.records import Records, is_missing
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy
+from hasteward.builtin.operator.policies.scheduled_tasks import policy_breaches
 from hasteward.builtin.status.reasons import UNLISTED
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Json
+from hasteward.scheduling.attention import HEALTH
 from hasteward.scheduling.evidence import Damaged, Fact, Gaps, NearlyFull, Obstacle, Promised
 from hasteward.scheduling.promise import POLICY, STATUS, Promise, PromiseRecord, TaskKind
-from hasteward.scheduling.verdict import HEALTH
 
 #: shows the operator and the pods of its Jobs
 SHOW_PODS = "kubectl get pods -A -l app.kubernetes.io/name=hasteward"
@@ -33,7 +33,7 @@ def policy_facts(
 
     `repositories` are the names of the existing BackupRepositories, or None if they are not known.
     """
-    for gap in gaps(policy, repositories, now):
+    for gap in policy_breaches(policy, repositories, now):
         command = "kubectl get backuprepositories" if gap.code == "repository.gone" else SHOW_POLICIES
         yield not_carried_out(gap.code, gap.text, command)
 
@@ -128,14 +128,14 @@ def repository_facts(name: str, status: Json, records: Records) -> Iterator[Fact
         yield _promise_fact(promise, record, kubectl_target, flags)
 
 
-def unwritten(text: str, repository: str = "", since: datetime | None = None) -> Obstacle:
+def unwritten_status_fact(text: str, repository: str = "", since: datetime | None = None) -> Obstacle:
     """Return the fact that the operator cannot write to the object of a cluster, or of `repository`."""
     # The usual cause is that the pod behind an admission webhook is down.
     command = "kubectl get deployments -A"
     return Obstacle(STATUS, "status.unwritten", "status is outdated", text, command, repository, since)
 
 
-def unlisted(engine: str, why: str) -> Obstacle:
+def unlisted_engine_fact(engine: str, why: str) -> Obstacle:
     """Return the fact that the operator cannot list the clusters of an engine."""
     summary = f"operator cannot list the clusters of {engine}"
     return Obstacle(HEALTH, UNLISTED, summary, why, SHOW_RIGHTS, unread=True)

@@ -16,8 +16,8 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, field_validat
 from pydantic.alias_generators import to_camel
 
 from hasteward.builtin.operator.policies.rules import Method, Mode
-from hasteward.domain.restic import OPTION
-from hasteward.domain.retention_policy import Policy as RetentionPolicy
+from hasteward.domain.backups.retention_policy import Policy as RetentionPolicy
+from hasteward.domain.restic_options import OPTION
 
 
 def _rule(rule: str, message: str) -> dict[str, Any]:

@@ -10,7 +10,7 @@ import re
 from hasteward.adapters.restic.location import backend_of, local_path, redact_location
 from hasteward.adapters.stores.files import groups_for
 from hasteward.adapters.stores.variables import credentials_for
-from hasteward.builtin.init.once import ACCEPTED_ID
+from hasteward.builtin.init.creation_record import ACCEPTED_ID
 from hasteward.builtin.operator.policies import objects
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
 from hasteward.builtin.operator.policies.models import (
@@ -21,9 +21,9 @@ from hasteward.builtin.operator.policies.models import (
 )
 from hasteward.builtin.repositories.request import NamedRepository, RepositoryData, State
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.gaps import digest
-from hasteward.domain.restic import ResticOptions
-from hasteward.domain.saved import NotText, text_of
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.gaps import digest
+from hasteward.domain.text import NotText, text_of
 from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Json, Kubernetes
 from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
 

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.clusters import Search, discovering
-from hasteward.app.document import Result
-from hasteward.app.results import ClusterData
-from hasteward.domain.pins import DEFAULT_DAYS
+from hasteward.app.clusters import Search, discovering_engines
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData
+from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ class PoliciesRequest:
         """Return the clusters of all engines, and a message for each engine that could not list its
         clusters.
         """
-        listed, unread = Search(self.access, self.namespace, self.options).all(run, discovering(run))
+        listed, unread = Search(self.access, self.namespace, self.options).all(run, discovering_engines(run))
         problems = [
             f"the clusters of {engine.info.name} are not known: {failure.reason}"
             for engine, failure in unread

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 
 from hasteward.app.execution import Execution
 from hasteward.builtin.operator.policies.reading import read_policies
-from hasteward.builtin.prune.configured import UNREAD
-from hasteward.domain.retention_policy import ConfiguredRetention
+from hasteward.builtin.prune.retention_sources import UNREAD
+from hasteward.domain.backups.retention_policy import ConfiguredRetention
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
 

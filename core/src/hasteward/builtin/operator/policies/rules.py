@@ -13,10 +13,10 @@ from difflib import get_close_matches
 from enum import StrEnum
 from functools import lru_cache
 
-from hasteward.domain.container import LABEL_PREFIX
+from hasteward.domain.backups.retention_policy import Policy as Retention
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.retention_policy import Policy as Retention
-from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 
 #: clusters with the same policy share the schedules of their repositories

@@ -10,7 +10,7 @@ from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import StepChain
 from hasteward_sql.mysql.comparison.values import text_sql
-from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.facts.quoting import identifier, qualified
 
 
 def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:

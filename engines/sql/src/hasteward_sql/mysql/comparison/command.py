@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import PodRef
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.collect.client import Server
 
 
 def client_command(server: Server) -> list[str]:

@@ -17,10 +17,10 @@ from hasteward import (
 )
 from hasteward_sql.comparison.compare import compare_rows
 from hasteward_sql.comparison.tables import TableName
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.comparison.command import client_command
 from hasteward_sql.mysql.comparison.dialect import MysqlDialect
-from hasteward_sql.mysql.settings import LOGGED
+from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
 
 def compare_with_server(
@@ -47,7 +47,7 @@ def compare_backups(context: EngineContext, source: RestoreSource, options: Comp
 
 def without_position(server: Server) -> Server:
     """The server for a dump that seeks no position in the binary log, which can take MySQL many starts."""
-    return replace(server, found={**server.found, LOGGED: "OFF"})
+    return replace(server, found={**server.found, LOG_BIN: "OFF"})
 
 
 def _no_live_dump(_sink: DumpSink, _without_rows: Sequence[TableName]) -> NoReturn:

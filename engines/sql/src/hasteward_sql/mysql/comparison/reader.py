@@ -10,18 +10,18 @@ from typing import Any, cast
 from hasteward import TableNote, Unproven
 from hasteward_sql.comparison.dialect import TakeRows
 from hasteward_sql.comparison.tables import SEPARATOR, ForeignKey, Table, TableName
-from hasteward_sql.mysql.catalog import BARRIER_PREFIX, INCOMPLETE, MARK, SWAPPED, WAITING
+from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, INCOMPLETE, MARKER_TABLE, SWAPPED, WAITING
+from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX
 from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL, DumpedTable, read_definition
 from hasteward_sql.mysql.comparison.values import as_lines
-from hasteward_sql.mysql.definitions import trigger_tables
-from hasteward_sql.mysql.feeds import feeds_of_programs
-from hasteward_sql.mysql.manifest import Catalog, tables_without_rows
-from hasteward_sql.mysql.parked import PARKED_PREFIX
-from hasteward_sql.mysql.recovery.access import ObjectName, TableAccess
+from hasteward_sql.mysql.dump.definitions import trigger_tables
+from hasteward_sql.mysql.facts.manifest import Catalog, tables_without_rows
+from hasteward_sql.mysql.facts.program_rewrite import statements
+from hasteward_sql.mysql.facts.scanner import Scanner, Unit, UnitKind, created_table, insert_target
 from hasteward_sql.mysql.recovery.programs import StoredPrograms
+from hasteward_sql.mysql.recovery.table_access import ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.table_changes import normalised
-from hasteward_sql.mysql.rewrite import statements
-from hasteward_sql.mysql.scanner import Kind, Scanner, Unit, created, inserted
+from hasteward_sql.mysql.restore.counters.number_feeds import feeds_of_programs
 
 #: the pieces of a larger block no longer fit into the processor's cache
 _BLOCK_BYTES = 64 * 1024
@@ -135,18 +135,18 @@ class SchemaReader:
 
     def _follow(self, unit: Unit) -> None:
         """Handle one unit of the dump: a table's definition, the head of an INSERT, or its rows."""
-        if unit.kind is Kind.ROWS and self._converter:
+        if unit.kind is UnitKind.ROWS and self._converter:
             self._converter.add(unit.data)
-        elif unit.kind is Kind.INSERT and unit.data != self._head:
+        elif unit.kind is UnitKind.INSERT and unit.data != self._head:
             self._end_rows()
             self._head = unit.data
-            name, listed = inserted(unit)
+            name, listed = insert_target(unit)
             table = self.tables.get(self._fold_name(name))
             if table and table.stored and self._wants_rows((table.name,)):
                 self._converter = _RowConverter(table, listed, self._take_rows)
-        elif unit.kind is Kind.UNFINISHED:
+        elif unit.kind is UnitKind.UNFINISHED:
             raise Unproven(f"the dump of {self._schema} ends within a statement")
-        elif (title := created(unit)) and title[0] == "TABLE" and not _is_our_table(title[1]):
+        elif (title := created_table(unit)) and title[0] == "TABLE" and not _is_our_table(title[1]):
             self._define(self._fold_name(title[1]), unit.data)
 
     def _define(self, name: str, create: bytes) -> None:
@@ -228,7 +228,7 @@ class SchemaReader:
 
 
 def _is_our_table(name: str) -> bool:
-    return name in {MARK, INCOMPLETE, WAITING, SWAPPED} or name.startswith(PARKED_PREFIX)
+    return name in {MARKER_TABLE, INCOMPLETE, WAITING, SWAPPED} or name.startswith(PARKED_PREFIX)
 
 
 def _stored_names(table: DumpedTable, names: Sequence[str]) -> tuple[str, ...]:

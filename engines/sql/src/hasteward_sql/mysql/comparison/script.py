@@ -18,8 +18,8 @@ from hasteward_sql.mysql.comparison.definition import DumpedTable
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import LENIENT_MODE, STRICT_MODE, UTC, StepChain, comment, saved
 from hasteward_sql.mysql.comparison.values import text_sql
-from hasteward_sql.mysql.feeds import NumberFeed, NumberForm
-from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.facts.quoting import identifier, qualified
+from hasteward_sql.mysql.restore.counters.number_feeds import NumberFeed, NumberForm
 
 #: Unlike SET NAMES, this also tells the client, which must know where a string ends.
 _CHARSET = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\n"

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable
 
 from hasteward_sql.comparison.tables import NULL
-from hasteward_sql.mysql.rows import NEGATIVE_ZERO, plain_quotes
+from hasteward_sql.mysql.facts.row_digest import NEGATIVE_ZERO, plain_quotes
 
 #: the backslash comes first, so that it is escaped first and unescaped last
 _ESCAPES = (

@@ -38,35 +38,35 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.mysql.catalog import is_ours
-from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.doubted import check_doubts, describe_doubt, skipped_objects
-from hasteward_sql.mysql.manifest import catalog_of, position_of
-from hasteward_sql.mysql.mysql_log import OLDEST
+from hasteward_sql.mysql.collect.binlog_status import OLDEST
+from hasteward_sql.mysql.collect.catalog import is_ours
+from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
+from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 from hasteward_sql.mysql.recovery.accidents import changes
-from hasteward_sql.mysql.recovery.bases import dump_time, earliest, usable_dumps
-from hasteward_sql.mysql.recovery.choice import (
+from hasteward_sql.mysql.recovery.base_backups import dump_time, earliest_recovery_time, usable_dumps
+from hasteward_sql.mysql.recovery.base_choice import (
     choose_base,
     events_after,
     log_format,
     revised_route,
     selected_doubts,
 )
+from hasteward_sql.mysql.recovery.initial_doubts import read_start
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.mysql_events import is_transaction_id
-from hasteward_sql.mysql.recovery.overlap import read_start
-from hasteward_sql.mysql.recovery.replay import replay, store
-from hasteward_sql.mysql.recovery.route import ReplayRoute, no_such_change, utc
-from hasteward_sql.mysql.recovery.server import (
+from hasteward_sql.mysql.recovery.replay import replay, store_events
+from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
+from hasteward_sql.mysql.recovery.scratch_server import (
     RecoveredMariadb,
-    check_settled,
+    check_no_restore_in_progress,
     load_base,
     programs_on_path,
-    start_like,
+    start_scratch_like,
 )
+from hasteward_sql.mysql.restore.preflight.plan import preview
 from hasteward_sql.mysql.scratch import MYSQL
-from hasteward_sql.mysql.target import preview
 
 __all__ = ["changes", "recover", "window"]
 
@@ -86,7 +86,7 @@ def window(
     logs = find_logs(context, server)
     _check_format(logs, force=False)
     bases = list(islice(usable_dumps(logs, options), _WINDOW_DUMPS))
-    first = min(earliest(logs, base.manifest) for base in bases)
+    first = min(earliest_recovery_time(logs, base.manifest) for base in bases)
     start = read_start(logs, bases[0])
     doubts = sorted(start.tracker.doubts.items())
     notes = [f"{table} may need --force: {doubt.reason}" for table, doubt in doubts]
@@ -134,7 +134,7 @@ def recover(
         plan = preview(context, cluster, server, base, restore, schemas=names)
     needed_bytes = _scratch_bytes(base, route)
     require_scratch_space(context, needed_bytes, beside=_scratch_host(server))
-    last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
+    last = f", up to {route.gtid} of {format_utc(route.time)}" if route.gtid else ""
     steps = (
         Step(
             f"start a scratch {server.flavour} on {_scratch_host(server)} ({human(needed_bytes)})",
@@ -150,7 +150,8 @@ def recover(
     ]
     if target.time and server.flavour is Flavour.MARIADB:
         notes.append(
-            f"the log has whole seconds: commits from {utc(int(target.time.timestamp()))} on are left out"
+            f"the log has whole seconds: commits from {format_utc(int(target.time.timestamp()))}"
+            " on are left out"
         )
     plan = replace(
         plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)
@@ -186,7 +187,7 @@ def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
         raise no_such_change(target.before)
     if target.time and int(target.time.timestamp()) > logs.now:
         raise Refused(
-            f"by the clock of the server it is only {utc(logs.now)}",
+            f"by the clock of the server it is only {format_utc(logs.now)}",
             hint="give the moment by that clock",
             code="recovery.clock",
         )
@@ -225,7 +226,7 @@ def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scrat
     """Copy the events of the route to the scratch folder, if there is any transaction to replay."""
     if route.gtid:
         with closing(events_after(logs, base)) as events:
-            store(logs.context, scratch, events, route)
+            store_events(logs.context, scratch, events, route)
 
 
 @contextmanager
@@ -243,7 +244,7 @@ def _run_recovery(
         context, programs, _scratch_bytes(base, route), beside=_scratch_host(live)
     ) as location:
         try:
-            scratch = start_like(
+            scratch = start_scratch_like(
                 context, cluster, live, manifest=manifest, options=options.scratch, location=location
             )
         except DependencyError as error:
@@ -265,7 +266,7 @@ def _run_recovery(
         if route.gtid:
             context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
             replay(context, scratch.server, route)
-            check_settled(scratch, options.selection)
+            check_no_restore_in_progress(scratch, options.selection)
             last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
         empty_after_restart(context, scratch.server, route.tracker)
         tables = route.tables_in_doubt()

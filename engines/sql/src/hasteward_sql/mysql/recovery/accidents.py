@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from hasteward import EngineContext, LoggedChange, Warned
-from hasteward_sql.mysql.catalog import is_ours
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.collect.catalog import is_ours
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.views import OUR_DROP
 from hasteward_sql.mysql.recovery.log_events import ROWS, STATEMENTS, TABLE_ID_SIZE, TABLE_MAP, LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
-from hasteward_sql.mysql.recovery.route import LogCursor, utc
+from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 from hasteward_sql.mysql.recovery.row_counts import count_rows, mapped_table
 from hasteward_sql.mysql.recovery.statements import effects, outline
-from hasteward_sql.mysql.views import OUR_DROP
 
 #: A form is the hash of a statement without its values. One that occurs this often is application traffic.
 _ROUTINE_COUNT = 5
@@ -72,7 +72,9 @@ def _events_since(logs: BinaryLogs, start: int) -> Iterator[LogEvent]:
         if created_at < start:
             break
     else:
-        logs.context.reporter.emit(Warned("changes.begin", f"the binary logs begin at {utc(created_at)}"))
+        logs.context.reporter.emit(
+            Warned("changes.begin", f"the binary logs begin at {format_utc(created_at)}")
+        )
     for file in logs.since(first_file):
         yield from logs.read(file)
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from hasteward_sql.mysql.manifest import LackingEntry
-from hasteward_sql.mysql.recovery.access import ObjectName
+from hasteward_sql.mysql.facts.manifest import LackingEntry
 from hasteward_sql.mysql.recovery.dropped_keys import without_drop
 from hasteward_sql.mysql.recovery.programs import StoredPrograms
+from hasteward_sql.mysql.recovery.table_access import ObjectName
 from hasteward_sql.mysql.recovery.table_changes import TableChange, is_write, normalised, read_change
 from hasteward_sql.mysql.recovery.volatility import may_be_volatile
 

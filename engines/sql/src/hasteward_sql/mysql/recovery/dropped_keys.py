@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from hasteward_sql.mysql.manifest import LackingEntry
+from hasteward_sql.mysql.facts.manifest import LackingEntry
+from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
 from hasteward_sql.mysql.recovery.table_changes import IF_EXISTS
-from hasteward_sql.mysql.scanner import ANY_NAME, unquoted
 
 _DROP = re.compile(
     rb"(?i)\bDROP\s+(?:PRIMARY\s+KEY\b|(?P<kind>INDEX|KEY|FOREIGN\s+KEY|CONSTRAINT|CHECK)\b"

@@ -160,6 +160,6 @@ def inflated(data: bytes) -> bytes:
     return zlib.decompress(data[1 + (data[0] & 7) :])
 
 
-def by_domain(position: str) -> dict[str, str]:
+def gtids_by_domain(position: str) -> dict[str, str]:
     """Split a MariaDB position such as ``0-1-42,1-2-7`` into its GTIDs, keyed by replication domain."""
     return {gtid.partition("-")[0]: gtid for gtid in position.split(",") if gtid}

@@ -14,9 +14,10 @@ from dataclasses import dataclass
 from typing import BinaryIO
 
 from hasteward import EngineContext, Refused, RunFailed, Untried, capture, download
-from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.mysql_log import OLDEST, grant_sql, omits_replicated, status_sql
-from hasteward_sql.mysql.quoting import option_file, text_literal
+from hasteward_sql.mysql.collect.binlog_status import OLDEST, grant_sql, omits_replicated, status_sql
+from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.facts.quoting import option_file, text_literal
+from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 from hasteward_sql.mysql.recovery.log_events import (
     ENCRYPTION,
     FORMAT,
@@ -26,10 +27,9 @@ from hasteward_sql.mysql.recovery.log_events import (
     MAGIC,
     ROTATE,
     LogEvent,
-    by_domain,
+    gtids_by_domain,
 )
-from hasteward_sql.mysql.recovery.mysql_events import file_number, translated
-from hasteward_sql.mysql.settings import LOGGED
+from hasteward_sql.mysql.recovery.mysql_events import as_mariadb_events, file_number
 
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
 #: It fails at options in [client] that it does not know, so it gets only those of the connection.
@@ -65,7 +65,7 @@ def log_program(server: Server) -> str:
     return "mariadb-binlog" if server.flavour is Flavour.MARIADB else "mysqlbinlog"
 
 
-def broken(what: str) -> Refused:
+def incomplete_logs_error(what: str) -> Refused:
     """Return the error for binary logs that are incomplete; `what` describes the damage."""
     hint = "recover to an earlier moment; a new backup makes later ones possible"
     return Refused(f"the binary logs are not complete: {what}", hint=hint, code="recovery.log_broken")
@@ -95,7 +95,7 @@ class BinaryLogs:
         if self.server.flavour is Flavour.MYSQL:
             return offset <= self.sizes[file]
         logged = self.server.plain(self.context, f"SELECT BINLOG_GTID_POS({text_literal(file)}, {offset})")
-        return by_domain(logged.strip()) == by_domain(gtids)
+        return gtids_by_domain(logged.strip()) == gtids_by_domain(gtids)
 
     def since(self, file: str) -> list[str]:
         """Return the names of this log file and of all later ones."""
@@ -108,7 +108,7 @@ class BinaryLogs:
         Raise Refused unless each file begins where the previous one ended, or transactions would be lost
         silently.
         """
-        last_gtids = by_domain(position)
+        last_gtids = gtids_by_domain(position)
         previous = None
         for file in self.since(first):
             with contextlib.closing(self.read(file, offset if file == first else len(MAGIC))) as events:
@@ -127,7 +127,7 @@ class BinaryLogs:
     def read(self, file: str, at: int = len(MAGIC)) -> Generator[LogEvent]:
         """Yield a file's FORMAT event and its events from offset `at`, verified and in MariaDB's shape."""
         with contextlib.closing(self._read(file, at)) as events:
-            yield from translated(events) if self.server.flavour is Flavour.MYSQL else events
+            yield from as_mariadb_events(events) if self.server.flavour is Flavour.MYSQL else events
 
     def _read(self, file: str, at: int) -> Generator[LogEvent]:
         """Parse a file's events from offset `at`. Raise Refused at a wrong position, checksum or size."""
@@ -150,11 +150,11 @@ class BinaryLogs:
                     at += length
                 is_misplaced = end and end != at % 2**32
                 if is_misplaced or (has_checksums and zlib.crc32(data) != _CRC_RESIDUE):
-                    raise broken(f"{file} is damaged before position {at}")
+                    raise incomplete_logs_error(f"{file} is damaged before position {at}")
                 body_end = -4 if has_checksums else None
                 yield LogEvent(kind, time, data, data[HEADER.size : body_end], file, at)
         if at != size or has_checksums is None:
-            raise broken(f"{file} is cut at position {at}")
+            raise incomplete_logs_error(f"{file} is cut at position {at}")
 
     @contextlib.contextmanager
     def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
@@ -196,7 +196,7 @@ class BinaryLogs:
                     code="recovery.log_broken",
                 ) from error
             if server_error and not server_error.startswith(("Lost connection", "Access denied")):
-                raise broken(f"the server cannot read {file}: {server_error}") from error
+                raise incomplete_logs_error(f"the server cannot read {file}: {server_error}") from error
             hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"
             raise Untried(error.message, hint=hint) from error
 
@@ -206,7 +206,7 @@ def _check_gtid_list(event: LogEvent, last_gtids: Mapping[str, str]) -> None:
     lost = event.earlier_gtids.items() - last_gtids.items()
     if lost:
         _domain, gtid = min(lost)
-        raise broken(f"a file before {event.file} is missing or cut, with transaction {gtid}")
+        raise incomplete_logs_error(f"a file before {event.file} is missing or cut, with transaction {gtid}")
 
 
 def _check_succession(last: LogEvent, first: LogEvent) -> None:
@@ -215,9 +215,9 @@ def _check_succession(last: LogEvent, first: LogEvent) -> None:
     MySQL may have no GTIDs. But it numbers its files, and a running server ends each with a ROTATE.
     """
     if file_number(first.file) != file_number(last.file) + 1:
-        raise broken(f"a file between {last.file} and {first.file} is missing")
+        raise incomplete_logs_error(f"a file between {last.file} and {first.file} is missing")
     if last.kind != ROTATE and not first.at_startup:
-        raise broken(f"{last.file} is cut at position {last.end}")
+        raise incomplete_logs_error(f"{last.file} is cut at position {last.end}")
 
 
 def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
@@ -260,7 +260,7 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
             hint="restore a backup instead",
             code="recovery.off",
         )
-    if server.found.get(LOGGED) != "ON":
+    if server.found.get(LOG_BIN) != "ON":
         raise Refused(
             "the server writes no binary log", hint=f"set log_bin {_SWITCH_ON}", code="recovery.off"
         )

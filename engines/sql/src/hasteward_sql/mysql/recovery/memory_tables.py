@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from hasteward import EngineContext
-from hasteward_sql.mysql.catalog import read_all
-from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.quoting import qualified
+from hasteward_sql.mysql.collect.catalog import read_all
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.facts.quoting import qualified
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker
 
 

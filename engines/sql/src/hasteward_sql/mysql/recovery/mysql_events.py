@@ -13,7 +13,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from uuid import UUID
 
-from hasteward_sql.mysql.manifest import BinlogPosition
+from hasteward_sql.mysql.facts.manifest import BinlogPosition
 from hasteward_sql.mysql.recovery.log_events import (
     GTID,
     HEADER,
@@ -69,7 +69,7 @@ def precedes(transaction_id: str, position: BinlogPosition) -> bool:
     return False
 
 
-def translated(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
+def as_mariadb_events(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
     """Yield the events of one file, uncompressed and each with its `transaction`."""
     opening, transaction = None, None
     for event in _unpacked(events):

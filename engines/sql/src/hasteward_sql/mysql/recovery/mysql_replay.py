@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable, Iterator
 
-from hasteward_sql.mysql.quoting import encoded
+from hasteward_sql.mysql.facts.quoting import encoded
 from hasteward_sql.mysql.recovery.log_events import GTID, QUERY, LogEvent
 from hasteward_sql.mysql.recovery.mysql_events import ANONYMOUS_GTID
 

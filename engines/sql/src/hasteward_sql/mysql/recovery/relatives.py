@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
-from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
+from hasteward_sql.mysql.recovery.table_access import ObjectName
 
 
 def doubted_relatives(

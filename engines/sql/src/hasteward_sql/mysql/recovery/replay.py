@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
-from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.quoting import account, encoded, text_literal
+from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.facts.quoting import account, encoded, text_literal
 from hasteward_sql.mysql.recovery.log_events import (
     MAGIC,
     QUERY,
@@ -23,7 +23,7 @@ from hasteward_sql.mysql.recovery.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.logs import broken, log_program
+from hasteward_sql.mysql.recovery.logs import incomplete_logs_error, log_program
 from hasteward_sql.mysql.recovery.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
@@ -75,7 +75,9 @@ _ERRORS_WITHOUT_DATA = {
 _ENVIRONMENT_ERRORS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
 
 
-def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute) -> None:
+def store_events(
+    context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute
+) -> None:
     """Write the route's events, adapted for the replay, to a file in the scratch folder.
 
     Raise Refused unless they are the same events that the plan has read.
@@ -106,7 +108,7 @@ def _planned_events(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[
         if length >= route.length:
             break
     if (length, checksum) != (route.length, route.checksum):
-        raise broken("they have changed since the plan was made")
+        raise incomplete_logs_error("they have changed since the plan was made")
 
 
 def _chunks(events: Iterable[LogEvent]) -> Iterator[bytes]:

@@ -12,9 +12,8 @@ from itertools import islice
 
 from hasteward import RecoveryTarget, Refused
 from hasteward_sql.formatting import counted
-from hasteward_sql.mysql.catalog import MARK, OLD_PREFIX, is_ours
-from hasteward_sql.mysql.manifest import DoubtEntry
-from hasteward_sql.mysql.recovery.access import ObjectName
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX, is_ours
+from hasteward_sql.mysql.facts.manifest import DoubtEntry
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.log_events import (
     FORMAT,
@@ -30,18 +29,19 @@ from hasteward_sql.mysql.recovery.log_events import (
     XID,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.logs import broken
+from hasteward_sql.mysql.recovery.logs import incomplete_logs_error
 from hasteward_sql.mysql.recovery.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.statements import effects, outline
+from hasteward_sql.mysql.recovery.table_access import ObjectName
 
 #: events after the stop that are searched for earlier times
 _AHEAD = 10_000
 _CLOCK_SLACK = 60
 #: a kept schema, where it qualifies a table of the user
-_KEPT_TABLE = re.compile(rf"({OLD_PREFIX}[^`.]{{1,200}})`?\.(?!`?{MARK})".encode())
+_KEPT_TABLE = re.compile(rf"({OLD_PREFIX}[^`.]{{1,200}})`?\.(?!`?{MARKER_TABLE})".encode())
 
 
-def utc(seconds: float) -> str:
+def format_utc(seconds: float) -> str:
     """Format a Unix time in the form that ``--at`` accepts."""
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
@@ -176,7 +176,7 @@ def find_route(
                 by_rows = cursor.by_rows
     except Refused as error:
         if route.gtid:
-            error.message += f"; they are whole up to transaction {route.gtid} of {utc(route.time)}"
+            error.message += f"; they are whole up to transaction {route.gtid} of {format_utc(route.time)}"
         raise
     if target.before and cursor.gtid != target.before:
         raise no_such_change(target.before)
@@ -204,13 +204,14 @@ def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor
     if previous is None or event.kind not in {GTID, FORMAT}:
         return
     if cursor.open:
-        raise broken(f"{previous.file} is cut inside transaction {cursor.gtid}")
+        raise incomplete_logs_error(f"{previous.file} is cut inside transaction {cursor.gtid}")
     if _is_restart(event, previous):
         crash = (
             "" if previous.kind == STOP else " after a crash, which can cut the log unless sync_binlog is 1"
         )
         route.doubts.append(
-            f"the server started again at {utc(event.time)}{crash}; if it ran without log_bin or with a"
+            f"the server started again at {format_utc(event.time)}{crash}; if it ran without"
+            " log_bin or with a"
             " filter before that, those changes are missing"
         )
 
@@ -220,7 +221,7 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None
     replayed.
     """
     if event.kind == INCIDENT:
-        raise broken(f"the server notes in {event.file} that it could not log a change")
+        raise incomplete_logs_error(f"the server notes in {event.file} that it could not log a change")
     if event.kind == TABLE_MAP:
         route.tracker.take_rows(*mapped_table(event.body).names)
     if event.kind not in STATEMENTS:
@@ -229,7 +230,7 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None
     error = event.error
     reason = f"{cursor.gtid} failed halfway with error {error}"
     if error and (event.kind == LOAD or not route.tracker.take_failure(selected, text, reason)):
-        raise broken(f"{reason}, as in a non-transactional table")
+        raise incomplete_logs_error(f"{reason}, as in a non-transactional table")
     route.tracker.take_statement(selected, text, cursor.gtid)
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
     if cursor.single:

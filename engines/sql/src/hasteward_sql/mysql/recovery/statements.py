@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hasteward_sql.mysql.scanner import ANY_NAME, NAME, TEXT, unquoted
+from hasteward_sql.mysql.facts.scanner import ANY_NAME, NAME, TEXT, unquoted
 
 _QUOTED_NAME = rb'%b|"(?:[^"\\]|\\.)*"' % NAME
 _LITERAL = rb"%b|'.*|\b(?:0x\w+|\d+)\b" % TEXT

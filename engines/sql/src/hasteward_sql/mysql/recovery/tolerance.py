@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker
 from hasteward_sql.mysql.recovery.log_events import (
     GTID,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from hasteward_sql.mysql.scanner import ANY_NAME, NAME, unquoted
+from hasteward_sql.mysql.facts.scanner import ANY_NAME, NAME, unquoted
 
 _FUNCTIONS = (
     rb"uuid(?:_short|_v4|_v7)?|sys_guid|sysdate|random_bytes|load_file|nextval|lastval|found_rows|row_count"

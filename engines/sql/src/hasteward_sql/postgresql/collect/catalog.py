@@ -13,9 +13,11 @@ from typing import Any
 from hasteward import Algorithm, EngineContext
 from hasteward_sql import SIZED
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
-from hasteward_sql.postgresql.facts.configuration import RECORDED
+from hasteward_sql.postgresql.facts.configuration import RECORDED_SETTINGS
 from hasteward_sql.postgresql.facts.marks import RECORDS
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
+
+_SETTING_NAMES = ",".join(RECORDED_SETTINGS)
 
 #: seconds; the statistics of a large catalog take long
 _TIMEOUT_SECONDS = 60
@@ -29,7 +31,7 @@ CONFIGURATION = f"""
 (SELECT coalesce(json_object_agg(name, value), '{{}}') FROM (SELECT name, CASE
    WHEN source IN ('client', 'database', 'database user') THEN {_IN_FILES}
    WHEN source <> 'default' THEN current_setting(name) END
- FROM pg_settings s WHERE name = ANY ('{{{",".join(RECORDED)}}}')) c(name, value) WHERE value IS NOT NULL)
+ FROM pg_settings s WHERE name = ANY ('{{{_SETTING_NAMES}}}')) c(name, value) WHERE value IS NOT NULL)
 """  # noqa: S608  constants
 
 #: for a row `v` of pg_available_extension_versions; PostgreSQL 12 lacks the column
@@ -120,7 +122,7 @@ def _non_member(catalog: str, oid: str = "oid") -> str:
     return f"('{catalog}'::regclass, {oid}) NOT IN (TABLE e)"
 
 
-def of_users(schema: str) -> str:
+def user_defined(schema: str) -> str:
     """Return an SQL condition for user objects whose `schema` column is among the schemas of the CTE ``s``.
 
     The bound on the OID lets an index skip the thousands of objects that initdb creates.
@@ -139,11 +141,11 @@ _COUNTED = {
     "views": "r WHERE relkind = 'v'",
     "materialized_views": "r WHERE relkind = 'm'",
     "sequences": "r WHERE relkind = 'S'",
-    "functions": f"pg_proc WHERE {of_users('pronamespace')} AND {_non_member('pg_proc')}",
+    "functions": f"pg_proc WHERE {user_defined('pronamespace')} AND {_non_member('pg_proc')}",
     "triggers": "r, LATERAL (SELECT FROM pg_trigger WHERE tgrelid = r.oid AND NOT tgisinternal OFFSET 0) t",
-    "constraints": f"pg_constraint WHERE contype IN ('c','f','p','u','x') AND {of_users('connamespace')}"
+    "constraints": f"pg_constraint WHERE contype IN ('c','f','p','u','x') AND {user_defined('connamespace')}"
     f" AND {_non_member('pg_class', 'conrelid')}",
-    "types": f"pg_type WHERE {of_users('typnamespace')} AND {_non_member('pg_type')} AND typelem = 0"  # noqa: S608  constants
+    "types": f"pg_type WHERE {user_defined('typnamespace')} AND {_non_member('pg_type')} AND typelem = 0"  # noqa: S608  constants
     " AND typtype IN ('b','c','d','e','r')"
     " AND (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')",
     # "public" is counted even if it was dropped: every new database has it, and a dump does not drop it
@@ -157,7 +159,7 @@ _COUNTED = {
 #: partitioned tables.
 COUNTS = f"""
 SELECT ({_LISTS},
- r AS (SELECT oid, relkind FROM pg_class WHERE {of_users("relnamespace")} AND {_non_member("pg_class")}),
+ r AS (SELECT oid, relkind FROM pg_class WHERE {user_defined("relnamespace")} AND {_non_member("pg_class")}),
  i AS (SELECT indrelid FROM r, LATERAL (SELECT * FROM pg_index WHERE indexrelid = r.oid OFFSET 0) x
   WHERE indisvalid OR relkind = 'I')
  SELECT json_build_object(
@@ -175,7 +177,7 @@ SELECT coalesce(json_object_agg(name, bytes), '{{}}') FROM (
 
 
 @dataclass(frozen=True, slots=True)
-class Globals:
+class ServerGlobals:
     """The shared catalogs of a server, as JSON rows."""
 
     #: These rows contain password hashes: never log or store them.
@@ -197,13 +199,13 @@ class Globals:
     keywords: frozenset[str] = frozenset()
 
 
-def read_globals(context: EngineContext, login: Login) -> Globals:
+def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
     """Read the shared catalogs of a server, and which digest program its container has."""
     answer = ask(
         context, login, GLOBALS_SQL if login.superuser else _WITHOUT_SUPERUSER, seconds=_TIMEOUT_SECONDS
     )
     document = decode(answer.stdout, login)
-    return Globals(
+    return ServerGlobals(
         roles=tuple(document["roles"]),
         superuser=str(document["superuser"]),
         memberships=tuple(document["memberships"]),

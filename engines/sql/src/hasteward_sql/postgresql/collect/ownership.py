@@ -271,7 +271,7 @@ def _objects_cte(branches: tuple[str, ...]) -> str:
     return f"{_HEAD}{' UNION ALL '.join(branches)})"
 
 
-def statements(major: int, *, superuser: bool = False) -> dict[str, str]:
+def ownership_queries(major: int, *, superuser: bool = False) -> dict[str, str]:
     """Return the queries for a database's owners, privileges and superuser-only objects, by name.
 
     For a `superuser`, the owners of subscriptions are read too, and missing privileges are not looked for.
@@ -289,4 +289,4 @@ def statements(major: int, *, superuser: bool = False) -> dict[str, str]:
 
 def catalog_statements(major: int, *, superuser: bool) -> dict[str, str]:
     """Return all catalog queries that a backup runs in a database, by the name of their result."""
-    return {"counts": COUNTS} | statements(major, superuser=superuser) | {"sizes": SIZES}
+    return {"counts": COUNTS} | ownership_queries(major, superuser=superuser) | {"sizes": SIZES}

@@ -13,7 +13,7 @@ from typing import Any
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
-from hasteward_sql.postgresql.facts.without_rows import Name, shown
+from hasteward_sql.postgresql.facts.excluded_rows import Name, shown
 
 _UNLOGGED = f"""
 SELECT coalesce(json_agg(ARRAY[nspname, relname] ORDER BY nspname, relname), '[]')
@@ -95,7 +95,7 @@ def _unlogged_tables_in(context: EngineContext, login: Login, database: str) -> 
         return []
 
 
-def read_positions(context: EngineContext, primary: Login, database: str) -> list[Position]:
+def read_sequence_values(context: EngineContext, primary: Login, database: str) -> list[Position]:
     """Read the schema, name and last value of every used sequence from the primary."""
     rows = query(context, primary, _SEQUENCES, database=database)
     return [(str(schema), str(name), int(value)) for schema, name, value in rows]

@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
-from hasteward_sql.postgresql.facts.without_rows import Name, WithoutRows
+from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows, Name
 
 #: pg_dump fails on the rows of these tables, which would keep all others from being compared
 _UNDER_ROW_SECURITY = """
@@ -62,7 +62,7 @@ def compare_with_live(
                 if (schema + name).isascii():
                     skipped.append((schema, name))
         # pg_dump gets one name on each line.
-        without_rows = WithoutRows(tuple(name for name in skipped if "".join(name).isprintable()))
+        without_rows = ExcludedRows(tuple(name for name in skipped if "".join(name).isprintable()))
         narrowed = replace(choice, without_rows={database: without_rows})
         writer, catalog = write(context, server, sink, server_globals, narrowed)
         if database not in catalog["databases"]:

@@ -23,24 +23,24 @@ from hasteward import (
     Warned,
     end_orphans,
 )
-from hasteward_sql.parallel import machine_question, read_machine, sessions
-from hasteward_sql.postgresql.collect.catalog import Globals, parameters_query
+from hasteward_sql.parallel import choose_session_count, machine_question, read_machine
+from hasteward_sql.postgresql.collect.catalog import ServerGlobals, parameters_query
 from hasteward_sql.postgresql.collect.client import Login, Query, environment, json_query, one_line, run_each
 from hasteward_sql.postgresql.collect.programs import without_wrapper
 from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.catalog import catalog_entry
 from hasteward_sql.postgresql.dump.databases import DatabaseWriter, Source
-from hasteward_sql.postgresql.dump.selection import Choice, choose_databases, select
-from hasteward_sql.postgresql.dump.sql import (
+from hasteward_sql.postgresql.dump.sections import (
     HEADER,
-    everybody_sql,
+    global_settings_sql,
     memberships_sql,
     role_settings_sql,
     role_sql,
     tablespaces_sql,
 )
-from hasteward_sql.postgresql.facts.grants import membership_entry
-from hasteward_sql.postgresql.facts.without_rows import shown
+from hasteward_sql.postgresql.dump.selection import Choice, choose_databases, select
+from hasteward_sql.postgresql.facts.excluded_rows import shown
+from hasteward_sql.postgresql.facts.memberships import membership_entry
 
 __all__ = ["Choice", "Source", "choose_databases", "select", "write"]
 
@@ -60,7 +60,7 @@ def write(
     context: EngineContext,
     source: Source,
     sink: DumpSink,
-    found: Globals,
+    found: ServerGlobals,
     choice: Choice,
     *,
     unlogged: Sequence[str] = (),
@@ -74,7 +74,7 @@ def write(
     reporter.emit(Progress("dump", 0, about=sum(size for _, size in choice.sizes)))
     if source.in_recovery:
         for table in unlogged:
-            reporter.emit(gaps.unlogged(table))
+            reporter.emit(gaps.unlogged_table_gap(table))
     writer = SectionWriter(context, sink, found.algorithm)
     _write_globals(writer, found)
     _warn_of_globals(context, found)
@@ -106,7 +106,7 @@ def write(
         entries = databases.write(choice.databases)
     parameter_grants = parameters.result() if parameters else []
     # This section comes last, so that a replay loads the content without these settings
-    writer.text("everybody", "", everybody_sql(found.settings, parameter_grants, found.superuser))
+    writer.text("everybody", "", global_settings_sql(found.settings, parameter_grants, found.superuser))
     excluded = [*choice.excluded, *databases.gone]
     catalog = catalog_entry(found, parameter_grants) | {"databases": entries, "excluded": excluded}
     catalog["standby"] = source.in_recovery
@@ -140,7 +140,7 @@ def _parallel_dump_count(context: EngineContext, login: Login) -> int:
     connections, buffers = capacity.result()
     machine = read_machine(context, login.place, measured.result(), buffers=buffers)
     # Each dump takes two connections. One of the dumps mostly waits for its turn, and so needs no core.
-    return sessions(
+    return choose_session_count(
         0,
         replace(machine, cores=min(_MAX_PARALLEL_DUMPS, (machine.cores or 1) + 1)),
         connections=connections // 2,
@@ -149,7 +149,7 @@ def _parallel_dump_count(context: EngineContext, login: Login) -> int:
     )
 
 
-def _write_globals(writer: SectionWriter, server_globals: Globals) -> None:
+def _write_globals(writer: SectionWriter, server_globals: ServerGlobals) -> None:
     """Write the sections that precede the databases: header, roles, memberships and tablespaces."""
     writer.text("header", "", HEADER)
     for role in server_globals.roles:
@@ -162,7 +162,7 @@ def _write_globals(writer: SectionWriter, server_globals: Globals) -> None:
     writer.text("tablespaces", "", tablespaces_sql(server_globals.tablespaces))
 
 
-def _warn_of_globals(context: EngineContext, server_globals: Globals) -> None:
+def _warn_of_globals(context: EngineContext, server_globals: ServerGlobals) -> None:
     """Warn about what the dump cannot reproduce: texts that are not UTF-8, and tablespaces."""
     for what in server_globals.garbled:
         text = f"{what}: characters that are not UTF-8 are left out; write it again from a UTF-8 database"

@@ -42,8 +42,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, Globals
-from hasteward_sql.postgresql.facts.grants import membership_entry
+from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, ServerGlobals
+from hasteward_sql.postgresql.facts.memberships import membership_entry
 from hasteward_sql.postgresql.facts.ownership import Ownership
 
 _PROVIDERS = {"c": "libc", "i": "icu", "b": "builtin", "d": "libc"}
@@ -105,7 +105,9 @@ def role_entry(row: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def catalog_entry(server_globals: Globals, parameters: Sequence[Mapping[str, Any]] = ()) -> dict[str, Any]:
+def catalog_entry(
+    server_globals: ServerGlobals, parameters: Sequence[Mapping[str, Any]] = ()
+) -> dict[str, Any]:
     """Return the server-wide part of the manifest's catalog. `parameters` are the grants on parameters."""
     return {
         "superuser": server_globals.superuser,

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from hasteward_sql.postgresql.facts.encoding import encoded
-from hasteward_sql.postgresql.facts.grants import Row
+from hasteward_sql.postgresql.facts.memberships import Row
 from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, set_clause
 
@@ -22,7 +22,7 @@ _SESSION = "SET standard_conforming_strings = on;\nSET default_transaction_read_
 
 
 @dataclass(frozen=True, slots=True)
-class Creation:
+class DatabaseCreation:
     """The SQL that creates `database` from its manifest `entry`.
 
     `major` is the server's version, and `keywords` are the words that this server needs quoted.

@@ -25,30 +25,40 @@ from hasteward import (
     start_download,
 )
 from hasteward_sql.formatting import some
-from hasteward_sql.postgresql.collect.catalog import Globals
-from hasteward_sql.postgresql.collect.changes import tables_sql
+from hasteward_sql.postgresql.collect.catalog import ServerGlobals
 from hasteward_sql.postgresql.collect.client import Login, query, query_all
+from hasteward_sql.postgresql.collect.definition_changes import tables_sql
 from hasteward_sql.postgresql.collect.extension_tables import rows_left_out
+from hasteward_sql.postgresql.collect.lock_diagnosis import explain_timeout
 from hasteward_sql.postgresql.collect.ownership import catalog_statements
-from hasteward_sql.postgresql.collect.replica import read_positions
-from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
+from hasteward_sql.postgresql.collect.replica import read_sequence_values
 from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.catalog import content_entry, database_entry
-from hasteward_sql.postgresql.dump.create import Creation
-from hasteward_sql.postgresql.dump.failures import explained, is_lock_timeout, migration, no_second_session
-from hasteward_sql.postgresql.dump.incomplete import without_load
+from hasteward_sql.postgresql.dump.create import DatabaseCreation
+from hasteward_sql.postgresql.dump.dump_program import (
+    CATALOG_TIMEOUT_SECONDS,
+    CHANGED,
+    dump_command,
+    parse_catalog_results,
+)
+from hasteward_sql.postgresql.dump.failures import (
+    explain_dump_failure,
+    is_lock_timeout,
+    schema_change_in,
+    session_problem_in,
+)
+from hasteward_sql.postgresql.dump.incomplete import without_load_role
+from hasteward_sql.postgresql.dump.sections import connect_sql, sequences_sql
 from hasteward_sql.postgresql.dump.selection import Choice
-from hasteward_sql.postgresql.dump.sql import connect_sql, sequences_sql
-from hasteward_sql.postgresql.dump.stream import CHANGED, SECONDS, answers, dump_command
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.grants import Row
+from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
 from hasteward_sql.postgresql.facts.inventory import title
+from hasteward_sql.postgresql.facts.memberships import Row
 from hasteward_sql.postgresql.facts.obstacles import obstacles
 from hasteward_sql.postgresql.facts.ownership import Ownership, parse_owners, parse_ownership, rights_sql
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.facts.spans import SpanRecorder
-from hasteward_sql.postgresql.facts.without_rows import WithoutRows
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 _END_MARKER = b"-- PostgreSQL database dump complete"
@@ -104,7 +114,7 @@ class DatabaseWriter:
         context: EngineContext,
         source: Source,
         writer: SectionWriter,
-        server_globals: Globals,
+        server_globals: ServerGlobals,
         *,
         options: Sequence[str],
         choice: Choice,
@@ -178,7 +188,7 @@ class DatabaseWriter:
         A schema change or a lock timeout is retried a limited number of times. A lack of sessions is retried
         with fewer sessions. `partly_stored` means that the failed attempt's output has reached the sink.
         """
-        if migration(error) and not self._keeps_changing(name):
+        if schema_change_in(error) and not self._keeps_changing(name):
             self._count_change(error, name, partly_stored=partly_stored)
             return
         if not partly_stored and is_lock_timeout(error) and self._lock_waits_left > 0:
@@ -186,7 +196,7 @@ class DatabaseWriter:
             cause = self._explain_failure(error, name).message
             self._warn("dump.again", f"the dump of database {name} begins again; {cause}")
             return
-        session_problem = no_second_session(error)
+        session_problem = session_problem_in(error)
         if partly_stored or name in self._one_session or not session_problem:
             raise self._explain_failure(error, name) from error
         if self._width > 1:
@@ -213,9 +223,9 @@ class DatabaseWriter:
         if is_last_attempt:
             self._one_session.add(name)
             text = f"database {name} keeps changing, so its busy tables may be saved empty"
-            self._warn("dump.changing", f"{text}; {migration(error)}")
+            self._warn("dump.changing", f"{text}; {schema_change_in(error)}")
         else:
-            self._warn("dump.again", f"the dump of database {name} begins again; {migration(error)}")
+            self._warn("dump.again", f"the dump of database {name} begins again; {schema_change_in(error)}")
         if partly_stored or is_last_attempt:
             self._context.check_lease()
             if not self._writer.restart(changing=[name] if is_last_attempt else []):
@@ -225,19 +235,21 @@ class DatabaseWriter:
     def _explain_failure(self, error: HastewardError, name: str) -> HastewardError:
         """Return the error of a database's dump with a hint, and with the lock that blocked it, if any."""
         source = self._source
-        with_hint = explained(error, source=source.login, database=name, where=source.parameters)
+        with_hint = explain_dump_failure(error, source=source.login, database=name, where=source.parameters)
         login = source.login
         if source.in_recovery and source.primary:
             # A standby only replays a lock. The session that holds it is on the primary.
             login = source.primary
-        return with_what_it_waited_for(self._context, login, with_hint, name)
+        return explain_timeout(self._context, login, with_hint, name)
 
     def _create_sql(self, row: Row) -> bytes:
         """Return the SQL that creates a database and connects to it. Built-in databases exist already."""
         name = str(row["datname"])
         if name in BUILTIN_DATABASES:
             return connect_sql(name)
-        creation = Creation(name, database_entry(row), self._source.release.major, self._globals.keywords)
+        creation = DatabaseCreation(
+            name, database_entry(row), self._source.release.major, self._globals.keywords
+        )
         # The shared catalogs were read in the home database, and so converted from its encoding.
         home = self._source.login.home
         converted = any(
@@ -260,7 +272,9 @@ class DatabaseWriter:
             if row["datname"] not in self._running:
                 self._start_dump(row, list(self._statements.values()))
         spans, appendix = self._receive(str(rows[0]["datname"]))
-        catalog = dict(zip(self._statements, answers(self._source.login, appendix), strict=True))
+        catalog = dict(
+            zip(self._statements, parse_catalog_results(self._source.login, appendix), strict=True)
+        )
         # the server has no name for an object that was dropped since the snapshot
         if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
             raise RunFailed(f"{CHANGED} {some(nameless)}")
@@ -274,11 +288,13 @@ class DatabaseWriter:
         """
         name = str(row["datname"])
         login = self._source.login
-        tables = tables_sql(self._without_rows.get(name, WithoutRows()).tables)
+        tables = tables_sql(self._without_rows.get(name, ExcludedRows()).tables)
         queries = {"tables": f"SELECT to_json(array({tables}))", **self._statements}
 
         def read_catalog() -> Row:
-            results = query_all(self._context, login, list(queries.values()), database=name, seconds=SECONDS)
+            results = query_all(
+                self._context, login, list(queries.values()), database=name, seconds=CATALOG_TIMEOUT_SECONDS
+            )
             return dict(zip(queries, results, strict=True))
 
         before = read_catalog()
@@ -297,7 +313,7 @@ class DatabaseWriter:
         context = self._context
         source = self._source
         name = str(row["datname"])
-        tables = self._without_rows.get(name, WithoutRows()).tables
+        tables = self._without_rows.get(name, ExcludedRows()).tables
         command = dump_command(
             context, source.login, row, self._options, without_rows=tables, statements=statements
         )
@@ -352,7 +368,7 @@ class DatabaseWriter:
             # a dropped "public" exists again in a new database and must not stay with the loading role
             owner = "pg_database_owner" if source.release.major >= _DATABASE_OWNER_FROM else source.login.user
             owners = {**owners, _PUBLIC: owner}
-        self._writer.text("rights", name, without_load(rights_sql(owners, ownership), row))
+        self._writer.text("rights", name, without_load_role(rights_sql(owners, ownership), row))
         return self._manifest_entry(row, dumped, ownership, roles={*owners.values(), *ownership.roles})
 
     def _manifest_entry(
@@ -393,7 +409,7 @@ class DatabaseWriter:
         name = str(row["datname"])
         sql = (
             f"SELECT to_json(array(SELECT datallowconn AND datname = {literal(name)} FROM pg_database"
-            f" WHERE datconnlimit <> {gaps.INVALID} AND oid = {int(row['oid'])}))"
+            f" WHERE datconnlimit <> {gaps.DROPPING_CONNECTION_LIMIT} AND oid = {int(row['oid'])}))"
         )
         try:
             matches = query(self._context, self._source.login, sql)
@@ -404,7 +420,7 @@ class DatabaseWriter:
         is_open_under_same_name = matches[0]
         if is_open_under_same_name:
             return None
-        return gaps.left_out(name, "it was renamed or closed meanwhile", "run the backup again")
+        return gaps.missing_database_gap(name, "it was renamed or closed meanwhile", "run the backup again")
 
     def _report_missing(self, name: str, ownership: Ownership) -> list[str]:
         """Warn about what a restore of the database cannot bring back, or needs more privileges for.
@@ -432,7 +448,7 @@ class DatabaseWriter:
         try:
             if self._source.primary is None:
                 raise RunFailed("the primary is unknown")
-            positions = read_positions(self._context, self._source.primary, name) if may_exist else []
+            positions = read_sequence_values(self._context, self._source.primary, name) if may_exist else []
         except HastewardError as error:
             text = f"sequences of database {name} are those of the replica, up to 32 values ahead"
             self._warn("dump.sequences", f"{text} ({error.message})")

@@ -6,7 +6,7 @@ import re
 
 from hasteward import HastewardError, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
-from hasteward_sql.postgresql.dump.stream import CHANGED
+from hasteward_sql.postgresql.dump.dump_program import CHANGED
 from hasteward_sql.postgresql.facts.quoting import conninfo
 
 #: messages of the server for a row whose text exceeds 1 GB; "out of memory" alone has other causes too
@@ -24,7 +24,7 @@ _NO_SECOND_SESSION = re.compile(
 )
 
 
-def migration(error: HastewardError) -> str:
+def schema_change_in(error: HastewardError) -> str:
     """Return the part of `error` that reports a schema change during the dump, or "" if there is none."""
     return _cause(_CHANGED, error) or _cause(_VANISHED, error)
 
@@ -34,7 +34,7 @@ def is_lock_timeout(error: HastewardError) -> bool:
     return "due to statement timeout" in error.message and "LOCK TABLE" in error.message
 
 
-def no_second_session(error: HastewardError) -> str:
+def session_problem_in(error: HastewardError) -> str:
     """Return the cause of `error` if a dump with fewer sessions might avoid it, otherwise ""."""
     return _cause(_NO_SECOND_SESSION, error)
 
@@ -47,14 +47,16 @@ def _cause(pattern: re.Pattern[str], error: HastewardError) -> str:
     return match[0] if match else ""
 
 
-def explained(error: HastewardError, *, source: Login, database: str, where: str) -> HastewardError:
+def explain_dump_failure(
+    error: HastewardError, *, source: Login, database: str, where: str
+) -> HastewardError:
     """Return a failure of pg_dump with a specific code and a hint, if its cause is recognised.
 
     `where` names the place in which the user changes server settings, such as postgresql.conf.
     """
     if not isinstance(error, RunFailed):
         return error
-    if changed := migration(error):
+    if changed := schema_change_in(error):
         return RunFailed(
             f"database {database} was changed at each attempt to dump it; {changed}",
             hint="run it again when the migration has ended; if a table is truncated all the time, leave out"

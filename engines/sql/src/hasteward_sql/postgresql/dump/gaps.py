@@ -7,14 +7,14 @@ from typing import Any
 
 from hasteward import Gap, Warned
 from hasteward_sql.gaps import ARCHIVE_SECONDS, LAG_SECONDS, or_without_database, or_without_rows, stale
+from hasteward_sql.postgresql.facts.excluded_rows import Name
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
-from hasteward_sql.postgresql.facts.without_rows import Name
 
 #: returns the names of the databases that the backup is expected to contain
 Expected = Callable[[], Collection[str]]
 #: the connection limit of a database whose DROP has begun
-INVALID = -2
+DROPPING_CONNECTION_LIMIT = -2
 #: the internal databases of managed services
 PROVIDER_DATABASES = (
     "rdsadmin",
@@ -32,29 +32,29 @@ _EXTENSIONS_WITHOUT_USER_DATA = ("timescaledb", "pg_net", "pglogical", "repmgr",
 _LAG_BYTES = 64 * 1024 * 1024
 
 
-def closed(row: Mapping[str, Any], expected: Expected) -> Gap | None:
+def closed_database_gap(row: Mapping[str, Any], expected: Expected) -> Gap | None:
     """Return a gap for a database that allows no connections, if the user owns it or it is `expected`.
 
     A database that a restore has named, or whose DROP has begun, is never a gap.
     """
     name = str(row["datname"])
-    if has_our_name(name, row["comment"]) or row["datconnlimit"] == INVALID:
+    if has_our_name(name, row["comment"]) or row["datconnlimit"] == DROPPING_CONNECTION_LIMIT:
         return None
     is_user_database = row["owned"] and not row["datistemplate"] and name not in PROVIDER_DATABASES
     if is_user_database or name in expected():
         remedy = f"ALTER DATABASE {identifier(name)} ALLOW_CONNECTIONS true"
-        return left_out(name, "it does not allow connections", remedy)
+        return missing_database_gap(name, "it does not allow connections", remedy)
     return None
 
 
-def left_out(name: str, why: str, remedy: str) -> Gap:
+def missing_database_gap(name: str, why: str, remedy: str) -> Gap:
     """Return the gap for a database that exists but is not dumped."""
     text = f"database {name} is not in the backup: {why}"
     hint = or_without_database(remedy, name)
     return Gap("dump.excluded", text, subject=name, missing=True, database=name, hint=hint)
 
 
-def unlogged(listed: str) -> Gap:
+def unlogged_table_gap(listed: str) -> Gap:
     """Return the gap for an unlogged table on a standby. `listed` is ``database: schema.table``."""
     database, _, table = listed.partition(": ")
     subject = f"{database}.{table}"

@@ -10,9 +10,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from hasteward_sql.postgresql.collect.catalog import Globals
+from hasteward_sql.postgresql.collect.catalog import ServerGlobals
 from hasteward_sql.postgresql.facts.encoding import encoded
-from hasteward_sql.postgresql.facts.marks import Record, loading_mark, marked_loading
+from hasteward_sql.postgresql.facts.marks import RestoreRecord, loading_mark, marked_loading
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
 
@@ -24,7 +24,7 @@ def mark_of(row: Mapping[str, Any]) -> str | None:
     return loading_mark(row["datname"], row["comment"], row["owner"])
 
 
-def unmarked(row: Mapping[str, Any], record: Record, server_globals: Globals) -> dict[str, Any]:
+def unmarked(row: Mapping[str, Any], record: RestoreRecord, server_globals: ServerGlobals) -> dict[str, Any]:
     """Return the catalog `row` of an incomplete database as if its restore had finished.
 
     The loading role is replaced by the intended owner, and the database is open to connections again. The
@@ -59,7 +59,7 @@ def _replace_role(grant: Mapping[str, Any], *, old: str, new: str) -> dict[str, 
     return {**grant, **replaced}
 
 
-def without_load(section: bytes, row: Mapping[str, Any]) -> bytes:
+def without_load_role(section: bytes, row: Mapping[str, Any]) -> bytes:
     """Return the section ``rights``; in an incomplete database, its owner replaces the loading role.
 
     The loading role is not dumped, so a restore could not give it any object.

@@ -12,15 +12,21 @@ from typing import Any
 
 from hasteward import EngineContext, InvalidInput, Refused, RunFailed, Selection, Warned
 from hasteward_sql.formatting import some
-from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, Globals, read_databases
+from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, ServerGlobals, read_databases
 from hasteward_sql.postgresql.collect.client import Login, json_queries, query, query_all
 from hasteward_sql.postgresql.collect.lock import HOLDERS, require_free
 from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.incomplete import mark_of, unmarked
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RECORDS, Record, has_our_name
+from hasteward_sql.postgresql.facts.excluded_rows import (
+    ExcludedRows,
+    Name,
+    check_pattern,
+    shown,
+    without_rows,
+)
+from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RECORDS, RestoreRecord, has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
-from hasteward_sql.postgresql.facts.without_rows import Name, WithoutRows, check_pattern, shown, without_rows
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 _SECONDS = 60
@@ -76,7 +82,7 @@ class Choice:
     #: the databases that cannot be dumped
     excluded: tuple[str, ...]
     #: by database, the tables whose rows the user has excluded
-    without_rows: Mapping[str, WithoutRows] = field(default_factory=dict)
+    without_rows: Mapping[str, ExcludedRows] = field(default_factory=dict)
     #: describes what the login may not read
     unseen: tuple[str, ...] = ()
     #: the databases that a restore has not finished loading
@@ -84,7 +90,7 @@ class Choice:
     #: if false, unlogged tables are dumped empty, as on a standby
     unlogged_rows: bool = True
     #: by database, the excluded tables of extensions, whose rows pg_dump leaves out anyway
-    of_extensions: Mapping[str, WithoutRows] = field(default_factory=dict)
+    of_extensions: Mapping[str, ExcludedRows] = field(default_factory=dict)
 
     @property
     def names(self) -> list[str]:
@@ -108,7 +114,7 @@ class Choice:
         return replace(self, databases=tuple(row for row in self.databases if row["datname"] in names))
 
 
-def choose_databases(found: Globals) -> Choice:
+def choose_databases(found: ServerGlobals) -> Choice:
     """Choose every database that accepts connections, except a restore's staging and kept databases.
 
     The other databases are listed as excluded, apart from template0.
@@ -118,7 +124,11 @@ def choose_databases(found: Globals) -> Choice:
     for row in found.databases:
         name = str(row["datname"])
         belongs_to_restore = has_our_name(name, row["comment"])
-        if row["datallowconn"] and row["datconnlimit"] != gaps.INVALID and not belongs_to_restore:
+        if (
+            row["datallowconn"]
+            and row["datconnlimit"] != gaps.DROPPING_CONNECTION_LIMIT
+            and not belongs_to_restore
+        ):
             databases.append(row)
         elif name != "template0":
             excluded.append(name)
@@ -129,7 +139,7 @@ def select(
     context: EngineContext,
     login: Login,
     major: int,
-    found: Globals,
+    found: ServerGlobals,
     selection: Selection,
     *,
     expected: gaps.Expected = tuple,
@@ -166,24 +176,26 @@ def select(
 
 
 def report_closed(
-    context: EngineContext, found: Globals, choice: Choice, expected: gaps.Expected = tuple
+    context: EngineContext, found: ServerGlobals, choice: Choice, expected: gaps.Expected = tuple
 ) -> None:
     """Emit a gap for each database of the user that cannot be dumped."""
     for row in found.databases:
         if row["datname"] not in choice.excluded:
             continue
-        if gap := gaps.closed(row, expected):
+        if gap := gaps.closed_database_gap(row, expected):
             context.reporter.emit(gap)
 
 
-def _with_incomplete(context: EngineContext, login: Login, server_globals: Globals, choice: Choice) -> Choice:
+def _with_incomplete(
+    context: EngineContext, login: Login, server_globals: ServerGlobals, choice: Choice
+) -> Choice:
     """Return `choice` with its partly restored databases listed, and cleared of the traces of the load.
 
     Raises Refused if their restore is still running.
     """
     holders, stored = query(context, login, f"SELECT json_build_array({HOLDERS}, {OWN_RECORD})")
     require_free(context, login, holders)
-    record = Record.of(stored)
+    record = RestoreRecord.of(stored)
     return replace(
         choice,
         databases=tuple(
@@ -193,7 +205,7 @@ def _with_incomplete(context: EngineContext, login: Login, server_globals: Globa
     )
 
 
-def require_not_swapped(context: EngineContext, login: Login, found: Globals, choice: Choice) -> None:
+def require_not_swapped(context: EngineContext, login: Login, found: ServerGlobals, choice: Choice) -> None:
     """Raise Refused if a restore or an undo has replaced one of the chosen databases during the dump.
 
     `found` holds the catalogs from before the dump, which would no longer describe the dumped content.
@@ -248,7 +260,7 @@ def _limit_to_readable(
         unseen.append(f"database {name} ({why})")
         has_grants = access["granted"] if access else name not in BUILTIN_DATABASES and reads_all()
         if is_required or (has_grants and name not in gaps.PROVIDER_DATABASES) or name in expected():
-            context.reporter.emit(gaps.left_out(name, why, remedy))
+            context.reporter.emit(gaps.missing_database_gap(name, why, remedy))
             reported_as_gaps.append(unseen[-1])
     ordinary = "; ".join(what for what in unseen if what not in reported_as_gaps)
     text = f"{login.user} is not a superuser, so the backup lacks {ordinary}"
@@ -319,7 +331,7 @@ def _exclude_table_data(
     return replace(choice, without_rows=emptied, of_extensions=of_extensions)
 
 
-def _check_foreign_keys(context: EngineContext, major: int, database: str, excluded: WithoutRows) -> None:
+def _check_foreign_keys(context: EngineContext, major: int, database: str, excluded: ExcludedRows) -> None:
     """Warn about each foreign key that refers to excluded rows, because a restore creates it NOT VALID.
 
     Raises Refused where that is impossible: on a partitioned table before PostgreSQL 18.

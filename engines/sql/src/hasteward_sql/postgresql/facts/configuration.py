@@ -13,7 +13,7 @@ from typing import Final
 _PRELOAD: Final = "shared_preload_libraries"
 _MEMORY: Final = "maintenance_work_mem"
 _LOCKS: Final = "max_locks_per_transaction"
-RECORDED: Final = (
+RECORDED_SETTINGS: Final = (
     _MEMORY,
     _LOCKS,
     _PRELOAD,
@@ -45,7 +45,7 @@ _LEAST_LOCKS = 1024
 _MOST_LOCKS = 65536
 
 
-def like_the_source(recorded: object, extensions: Collection[str], free: int | None) -> dict[str, str]:
+def settings_like_source(recorded: object, extensions: Collection[str], free: int | None) -> dict[str, str]:
     """Return the settings that make a scratch server behave like the source of a backup.
 
     `recorded` comes from the manifest and is not trusted, so only known names and bounded values are taken.
@@ -53,7 +53,7 @@ def like_the_source(recorded: object, extensions: Collection[str], free: int | N
     """
     values = recorded if isinstance(recorded, Mapping) else {}
     settings = {}
-    for name in RECORDED:
+    for name in RECORDED_SETTINGS:
         value = values.get(name)
         if isinstance(value, str) and value.isprintable():
             settings[name] = value

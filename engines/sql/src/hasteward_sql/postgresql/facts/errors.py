@@ -62,12 +62,12 @@ def sqlstate(message: str) -> str:
     return states[-1] if states else ""
 
 
-def is_of_rights(message: str) -> bool:
+def is_privilege_error(message: str) -> bool:
     """Return whether psql's error is about a missing privilege, so that a superuser would have succeeded."""
     return sqlstate(message) in _DENIED
 
 
-def is_of_rows(message: str) -> bool:
+def is_constraint_violation(message: str) -> bool:
     """Return whether psql's error says that rows violate a constraint (SQLSTATE class 23)."""
     return sqlstate(message).startswith("23")
 

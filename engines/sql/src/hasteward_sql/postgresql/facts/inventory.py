@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hasteward import DumpObject
-from hasteward_sql.inventory import LineInventory, Take, heading, ignored, whole
+from hasteward_sql.inventory import LineInventory, Take, find_heading, ignored, split_whole_lines
 from hasteward_sql.postgresql.facts.statements import NAME
 from hasteward_sql.postgresql.names import AIDS_TRIGGER
 
@@ -133,7 +133,7 @@ class DumpInventory(LineInventory):
 
         A statement that tolerates a missing object is marked as unsure. Returns the unfinished last line.
         """
-        lines, rest = whole(data)
+        lines, rest = split_whole_lines(data)
         for line in lines.decode("utf-8", "replace").splitlines():
             if line and not _AROUND.match(line):
                 unsure = _UNSURE.match(line)
@@ -146,7 +146,7 @@ class DumpInventory(LineInventory):
 
         A restore sets these values instead of the standby's. Returns the unfinished last line.
         """
-        lines, rest = whole(data)
+        lines, rest = split_whole_lines(data)
         for schema, name, value in _POSITION.findall(lines):
             key = (_unescape_literal(schema), _unescape_literal(name))
             if key in self._sequences:
@@ -167,9 +167,9 @@ class DumpInventory(LineInventory):
 
         Returns the unread rest: an unfinished line, or everything from the table's first row on.
         """
-        lines, rest = whole(data)
+        lines, rest = split_whole_lines(data)
         while lines:
-            begin, end = heading(lines, title)
+            begin, end = find_heading(lines, title)
             has_heading = end >= 0
             object_end = begin - len(b"-- ") if has_heading else len(lines)
             copy_start = lines.find(b"COPY ", 0, object_end) if self._in_table else -1

@@ -10,10 +10,10 @@ writes that mark in the same transaction as the rename. JSON::
      "database": its former name, "oid": of the database that has this name now (null: none),
      "template": whether it was one, "kept": [all databases that this swap keeps, ...],
      "free": {NAME: oid of a restored database that replaced none, ...},
-     "writes", "columns", "started": added after the swap, see `restore.kept_writes`}
+     "writes", "columns", "started": added after the swap, see `restore.server.kept_writes`}
 
 What belongs to no kept database is in the same setting for template0, which no dump reads and no restore
-replaces (`Record`)::
+replaces (`RestoreRecord`)::
 
     {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...], "restores": Restores.text,
      "serial", "access": {NAME: Access, ...}, "whole": {RUN: SetAside, ...},
@@ -41,7 +41,7 @@ KEPT_OF_D = (
     " AND s.setrole = CASE WHEN rolsuper THEN 10 ELSE r.oid END"
     " AND c ~ '^(hasteward.kept=|application_name=[{])' LIMIT 1)"
 )
-#: the database with the `Record`
+#: the database with the `RestoreRecord`
 RECORD_IN = "template0"
 #: SQL expressions for the record of our login, and for those of all logins
 OWN_RECORD = f"(SELECT {KEPT_OF_D} FROM pg_database d WHERE datname = '{RECORD_IN}')"  # noqa: S608  constants
@@ -66,7 +66,7 @@ class Swap:
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class KeptMark:
     """A replaced database: its former name, and the oid of the database that has this name now."""
 
     name: str
@@ -126,7 +126,7 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class RestoreRecord:
     """A server's history of `restores`, and the databases and tables that recent restores have added.
 
     A login can write only its own record; `serial` orders the records of several logins. `access` is keyed by
@@ -142,7 +142,7 @@ class Record:
     subjects: str = ""
 
     @classmethod
-    def of(cls, setting: str | None) -> Record:
+    def of(cls, setting: str | None) -> RestoreRecord:
         """Parse a record from the text of its setting. A missing setting gives an empty record.
 
         An unreadable setting gives a record whose history `Restores.read` reports as damaged.
@@ -175,14 +175,14 @@ class Record:
         rows_of = {table["run"]: table.pop("rows_of") for table in mark["tables"]}
         return json.dumps({"role": "added", **mark, "whole": whole, "rows_of": rows_of})
 
-    def with_swap(self, swap: Swap) -> Record:
+    def with_swap(self, swap: Swap) -> RestoreRecord:
         """Return the record with `swap` added, forgetting the oldest swaps beyond the limit.
 
         A swap that keeps a database is not added, because the mark on that database records it.
         """
         return self if swap.kept else replace(self, copies=(*self.copies, swap)[-_REMEMBERED:])
 
-    def with_table(self, new: AddedTable) -> Record:
+    def with_table(self, new: AddedTable) -> RestoreRecord:
         """Return the record with the table `new` added, forgetting the oldest tables beyond the limit.
 
         A table that is still being loaded, or is kept under one of our names, is never forgotten, because
@@ -194,7 +194,7 @@ class Record:
         still_needed = tuple(table for table in older if not table.oid or table.name.startswith(OLD_PREFIX))
         return replace(self, tables=still_needed + recent)
 
-    def without_table(self, gone: AddedTable) -> Record:
+    def without_table(self, gone: AddedTable) -> RestoreRecord:
         """Return the record without a table that was dropped."""
         return replace(self, tables=tuple(table for table in self.tables if table != gone))
 
@@ -246,7 +246,7 @@ def load_mark(run: str) -> str:
     return json.dumps({"run": run, "role": "load"})
 
 
-def kept_mark(kept: Kept) -> str:
+def kept_mark(kept: KeptMark) -> str:
     """Return the JSON mark of a replaced database, from which its swap can be undone."""
     swap = kept.swap
     return json.dumps(
@@ -274,7 +274,7 @@ def read_mark(text: str | None) -> Mapping[str, Any]:
     return document if isinstance(document, Mapping) else {}
 
 
-def read_kept(name: str, setting: str | None) -> Kept | None:
+def read_kept(name: str, setting: str | None) -> KeptMark | None:
     """Parse the mark of the kept database `name`. Returns None if it is missing or unreadable."""
     mark = read_mark(setting)
     if mark.get("role") != "kept":
@@ -289,7 +289,7 @@ def read_kept(name: str, setting: str | None) -> Kept | None:
             free={str(database): int(oid) for database, oid in mark["free"].items()},
         )
         successor = mark["oid"]
-        return Kept(
+        return KeptMark(
             name=name,
             database=str(mark["database"]),
             successor=None if successor is None else int(successor),

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from hasteward_sql.postgresql.facts.encoding import decoded, encoded, printable, set_encoding
-from hasteward_sql.postgresql.facts.grants import grants_in_order
+from hasteward_sql.postgresql.facts.memberships import grants_in_order
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 
 Row = Mapping[str, Any]

@@ -19,7 +19,7 @@ _MIB = 1024 * 1024
 #: rows are handed out in blocks of this size; a table of less than two blocks stays in one piece
 BLOCK = _MIB
 #: Work is counted in bytes of rows that take as long to load. This much is worth a session of its own.
-SESSION = 32 * _MIB
+SESSION_WORK = 32 * _MIB
 _STATEMENT_WORK = 64 * 1024
 #: an index or a key takes about a third as long as the rows of its table
 _INDEX_SHARE = 3
@@ -49,7 +49,7 @@ _OF_FOREIGN_KEYS = re.compile(
 _EVALUATED = re.compile(rb"(?:CHECK |GENERATED ALWAYS AS |\nPARTITION BY \w+ )\(")
 
 
-class Kind(StrEnum):
+class SpanKind(StrEnum):
     """What a span holds. Each but `ROWS` starts with the comments before its first statement."""
 
     #: settings of the session, which every later session needs too
@@ -79,7 +79,7 @@ class Span:
     `table` is the first table that the span concerns.
     """
 
-    kind: Kind
+    kind: SpanKind
     length: int
     work: int = 0
     table: str = ""
@@ -93,7 +93,7 @@ def work_of(spans: Sequence[Span]) -> int:
     return sum(span.length + span.work for span in spans)
 
 
-def recorded(lines: Sequence[str], length: int) -> list[Span]:
+def parse_spans(lines: Sequence[str], length: int) -> list[Span]:
     """Parse the spans in a manifest, each of the form ``KIND LENGTH WORK [TABLE]``.
 
     Returns no spans unless all are understood and add up to the `length` of their section, because wrong
@@ -101,28 +101,28 @@ def recorded(lines: Sequence[str], length: int) -> list[Span]:
     """
     try:
         words = (line.split(" ", 3) for line in lines)
-        spans = [Span(Kind(kind), int(size), int(work), *table) for kind, size, work, *table in words]
+        spans = [Span(SpanKind(kind), int(size), int(work), *table) for kind, size, work, *table in words]
     except ValueError:
         return []
     return spans if sum(span.length for span in spans) == length else []
 
 
-def stages(spans: Sequence[Span]) -> Iterator[tuple[Kind, list[Span]]]:
+def stages(spans: Sequence[Span]) -> Iterator[tuple[SpanKind, list[Span]]]:
     """Yield groups of consecutive spans, each with its kind. The groups are loaded one after the other.
 
     Table data of any size forms a group of the kind `ROWS`. Settings do not interrupt a group of keys or
     indexes.
     """
-    current_stage = Kind.SERIAL
+    current_stage = SpanKind.SERIAL
     group: list[Span] = []
     for span in spans:
         match span.kind:
-            case Kind.TABLES | Kind.COPY:
-                stage = Kind.ROWS
-            case Kind.SETTINGS if current_stage in {Kind.KEYS, Kind.INDEXES}:
+            case SpanKind.TABLES | SpanKind.COPY:
+                stage = SpanKind.ROWS
+            case SpanKind.SETTINGS if current_stage in {SpanKind.KEYS, SpanKind.INDEXES}:
                 stage = current_stage
-            case Kind.SETTINGS | Kind.FOREIGN:
-                stage = Kind.SERIAL
+            case SpanKind.SETTINGS | SpanKind.FOREIGN:
+                stage = SpanKind.SERIAL
             case other:
                 stage = other
         if stage is not current_stage and group:
@@ -177,8 +177,8 @@ class SpanRecorder:
         if self._has_given_up or self._splitter.pending or self._copy:
             return []
         self._add_validation_point()
-        spans = [*self._spans, Span(Kind.END, self._comment_bytes)]
-        return spans if work_of(spans) >= SESSION else []
+        spans = [*self._spans, Span(SpanKind.END, self._comment_bytes)]
+        return spans if work_of(spans) >= SESSION_WORK else []
 
     def _measure_rows(self, rows: bytes) -> None:
         """Add a chunk of rows to the size of the current COPY, and track the longest unfinished row."""
@@ -202,15 +202,15 @@ class SpanRecorder:
         data_bytes = self._data_bytes
         # The tables of extensions may have triggers and foreign keys already. A block holds whole rows.
         if self._in_order or table not in self._sizes or self._longest_row_bytes > BLOCK + _MIB:
-            self._add(Kind.SERIAL, length + data_bytes, _STATEMENT_WORK)
+            self._add(SpanKind.SERIAL, length + data_bytes, _STATEMENT_WORK)
         elif data_bytes < 2 * BLOCK:
             last = self._spans[-1]
             self._add(
-                Kind.TABLES, length + data_bytes, _STATEMENT_WORK // 4, table, joins=last.length < BLOCK
+                SpanKind.TABLES, length + data_bytes, _STATEMENT_WORK // 4, table, joins=last.length < BLOCK
             )
         else:
-            self._add(Kind.COPY, length, 0, table, joins=False)
-            self._add(Kind.ROWS, data_bytes, 0, table, joins=False)
+            self._add(SpanKind.COPY, length, 0, table, joins=False)
+            self._add(SpanKind.ROWS, data_bytes, 0, table, joins=False)
         if table in self._sizes:
             self._sizes[table] += data_bytes
         self._copy = None
@@ -226,21 +226,21 @@ class SpanRecorder:
             self._add_validation_point()
         previous_kind = self._spans[-1].kind if self._spans else None
         if text.startswith(_SETTING):
-            self._add(Kind.SETTINGS, length, 0)
+            self._add(SpanKind.SETTINGS, length, 0)
         elif match := _COPY.fullmatch(text):
             self._copy = (match[1], length)
         elif (match := _KEY.match(text)) and self._is_plain(match[1]):
-            self._add_index(Kind.KEYS, length, match[1])
+            self._add_index(SpanKind.KEYS, length, match[1])
         elif match := _INDEX.match(text):
-            self._add_index(Kind.INDEXES, length, match[1])
-        elif previous_kind in {Kind.KEYS, Kind.INDEXES} and _OF_INDEX.match(text):
+            self._add_index(SpanKind.INDEXES, length, match[1])
+        elif previous_kind in {SpanKind.KEYS, SpanKind.INDEXES} and _OF_INDEX.match(text):
             self._spans[-1].length += length
         elif table := self._table_to_validate_later(text):
             self._unvalidated = True
-            self._add(Kind.FOREIGN, length, self._index_work(table), table, joins=False)
+            self._add(SpanKind.FOREIGN, length, self._index_work(table), table, joins=False)
         else:
             self._note_definition(text)
-            self._add(Kind.SERIAL, length, 0 if text.startswith(b"SELECT ") else _STATEMENT_WORK)
+            self._add(SpanKind.SERIAL, length, 0 if text.startswith(b"SELECT ") else _STATEMENT_WORK)
 
     def _note_definition(self, text: bytes) -> None:
         """Remember a table that the statement creates, and whether rows must be loaded in order.
@@ -271,26 +271,26 @@ class SpanRecorder:
             return b""
         table, _key, referenced = match.groups()
         are_plain = self._is_plain(table) and self._is_plain(referenced)
-        is_large = self._index_work(table) >= SESSION // 8
+        is_large = self._index_work(table) >= SESSION_WORK // 8
         return table if are_plain and is_large else b""
 
     def _add_validation_point(self) -> None:
         """Mark the point at which the postponed foreign keys must be valid, if there are any."""
         if self._unvalidated:
             self._unvalidated = False
-            self._add(Kind.VALID, 0, 0)
+            self._add(SpanKind.VALID, 0, 0)
 
     def _index_work(self, table: bytes) -> int:
         """Estimate the cost of an index or a key on `table`, in bytes of rows that take as long to load."""
         return _STATEMENT_WORK + self._sizes.get(table, 0) // _INDEX_SHARE
 
-    def _add_index(self, kind: Kind, length: int, table: bytes) -> None:
+    def _add_index(self, kind: SpanKind, length: int, table: bytes) -> None:
         """Record an index or a key. It joins the previous span unless that exceeds one session's work."""
         work = self._index_work(table)
-        fits_previous = bool(self._spans) and self._spans[-1].work + work <= SESSION
+        fits_previous = bool(self._spans) and self._spans[-1].work + work <= SESSION_WORK
         self._add(kind, length, work, table, joins=fits_previous)
 
-    def _add(self, kind: Kind, length: int, work: int, table: bytes = b"", *, joins: bool = True) -> None:
+    def _add(self, kind: SpanKind, length: int, work: int, table: bytes = b"", *, joins: bool = True) -> None:
         """Extend the last span if it has the same kind and `joins` allows it. Otherwise start a new span."""
         if joins and self._spans and self._spans[-1].kind is kind:
             last = self._spans[-1]

@@ -147,7 +147,7 @@ def masked(statement: bytes) -> bytes:
     return _QUOTED.sub(lambda quoted: b"_" * len(quoted[0]), statement)
 
 
-def goes_on(statement: bytes) -> bool:
+def is_unfinished(statement: bytes) -> bool:
     """Return whether `statement` is unfinished although it ends with a semicolon.
 
     That happens within the actions of a rule, and within the BEGIN ATOMIC body of a function.

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from hasteward import EngineContext, Known, PhaseStarted, Place, Refused, attempt, capture
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.recovery.history import in_utc
-from hasteward_sql.postgresql.recovery.live import WalState, await_archived
+from hasteward_sql.postgresql.recovery.live_server import WalState, await_archived
 
 #: $1 is the data directory, and $2 a pattern for kinds of records. Prints the first such record in the oldest
 #: segment that is `waiting` for the archiver, and the last that is `archived`, if the server still has it:

@@ -40,13 +40,13 @@ from hasteward_sql.postgresql.collect.client import Login, run_script
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
 from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, format_lsn, in_utc
-from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
+from hasteward_sql.postgresql.recovery.live_server import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
-from hasteward_sql.postgresql.recovery.recovered import RecoveredPostgres
+from hasteward_sql.postgresql.recovery.recovered_server import RecoveredPostgres
 from hasteward_sql.postgresql.recovery.replay import SPARE, ReplaySetup, read_setup, replay
-from hasteward_sql.postgresql.recovery.stanza import Stanza, find_stanza, switched_off
-from hasteward_sql.postgresql.recovery.wal import BATCH, OVERLAP, WalReader, unreadable
-from hasteward_sql.postgresql.restore.target import Destination
+from hasteward_sql.postgresql.recovery.stanza import Stanza, find_stanza, not_set_up_error
+from hasteward_sql.postgresql.recovery.wal import BATCH, OVERLAP, WalReader, archive_error
+from hasteward_sql.postgresql.restore.model import Destination
 
 _DURABLE = "ALTER SYSTEM SET fsync = on; ALTER SYSTEM SET autovacuum = on; SELECT pg_reload_conf();\n"
 
@@ -79,7 +79,7 @@ def window(context: EngineContext, server: Server) -> RecoveryWindow:
             code="recovery.archiver",
         )
     if live.stanza.unread:
-        raise unreadable(f"a part of {live.stanza}", live.stanza.unread[0], live.stanza.hint("info"))
+        raise archive_error(f"a part of {live.stanza}", live.stanza.unread[0], live.stanza.hint("info"))
     _check_process_1(context, live.host, force=False)
     return RecoveryWindow(str(live.stanza), earliest, max(earliest, state.now))
 
@@ -173,11 +173,11 @@ def _read_archived_server(context: EngineContext, server: Server) -> ArchivedSer
     login = server.login
     if login.address.remote or login.pooled or not isinstance(login.place, HostRef):
         hint = "connect to the server itself, on its host: --via 'ssh HOST' without --db-host"
-        raise switched_off(f"the archive of {login} can be read only on its host", hint)
+        raise not_set_up_error(f"the archive of {login} can be read only on its host", hint)
     if not server.superuser:
-        raise switched_off(f"{login.user} is not a superuser", "give a superuser with --db-user")
+        raise not_set_up_error(f"{login.user} is not a superuser", "give a superuser with --db-user")
     if server.in_recovery:
-        raise switched_off(f"the server in {login} is a standby", "run the command for its primary")
+        raise not_set_up_error(f"the server in {login} is a standby", "run the command for its primary")
     state = read_wal_state(context, login)
     stanza = find_stanza(context, login.place, server, state.archive_command)
     for why in stanza.unread:
@@ -241,7 +241,7 @@ def _restore_files(wal: WalReader) -> None:
     try:
         download(wal.context, wal.location.place, argv, report, what="pgBackRest", algorithm=Algorithm.SHA256)
     except RunFailed as error:
-        raise unreadable(f"base backup {backup.name}", error.message, wal.stanza.hint("verify")) from None
+        raise archive_error(f"base backup {backup.name}", error.message, wal.stanza.hint("verify")) from None
 
 
 def _require_history_file(wal: WalReader, directory: str) -> None:

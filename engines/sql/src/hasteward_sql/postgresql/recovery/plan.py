@@ -12,21 +12,21 @@ from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, Rest
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.table_names import Name
+from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
-from hasteward_sql.postgresql.recovery.recovered import unlogged_by_database
+from hasteward_sql.postgresql.recovery.recovered_server import unlogged_by_database
 from hasteward_sql.postgresql.restore import gates, kept_name
-from hasteward_sql.postgresql.restore.admission import check_admission, check_table_admission
-from hasteward_sql.postgresql.restore.blockers import blocker_notes
-from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
-from hasteward_sql.postgresql.restore.plan import Live, Replacement, gives_up
-from hasteward_sql.postgresql.restore.selection import needed_roles, user_databases
-from hasteward_sql.postgresql.restore.survey import survey
-from hasteward_sql.postgresql.restore.table import no_database, plan_replacement, table_taken
-from hasteward_sql.postgresql.restore.table_replace import RowReplacement, check_logged
-from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
-from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
-from hasteward_sql.postgresql.restore.vacancy import vacancy_notes
+from hasteward_sql.postgresql.restore.load.early_rename import vacancy_notes
+from hasteward_sql.postgresql.restore.model import Destination, LiveDatabase, ServerSurvey
+from hasteward_sql.postgresql.restore.plan import DatabaseUsage, Replacement, describe_replaced
+from hasteward_sql.postgresql.restore.preflight.admission import check_admission, check_table_admission
+from hasteward_sql.postgresql.restore.preflight.selection import needed_roles, user_databases
+from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
+from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
+from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
+from hasteward_sql.postgresql.restore.server.survey import survey
+from hasteward_sql.postgresql.restore.table.row_replacement import RowReplacement, check_logged
+from hasteward_sql.postgresql.restore.table.run import no_database, plan_replacement, table_taken
 from hasteward_sql.revived_accounts import revival_note
 
 _TAKEN = """
@@ -64,7 +64,7 @@ def with_restore(
         return replace(plan, notes=(*plan.notes, *notes))
 
     _check_destination(context, destination, server, options)
-    context = with_free_job(context, server)
+    context = with_unique_job(context, server)
     replaced = []
     if options.table:
         replacement = _check_table_restore(context, destination, databases, unlogged, options)
@@ -87,19 +87,19 @@ def with_restore(
             databases = [live for live in server.databases.values() if live.name == options.rename]
         for number, live in enumerate(databases, 1):
             resumed = live.subscriptions if options.original_is_gone else ()
-            gates.check_bound(destination.texts, live, copy=options.is_copy, resumed=resumed)
+            gates.check_swappable(destination.texts, live, copy=options.is_copy, resumed=resumed)
             check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
             notes += blocker_notes(live.lock_holders)
-            usage = Live(live.size, live.sessions, live.applications, live.activity)
+            usage = DatabaseUsage(live.size, live.sessions, live.applications, live.activity)
             item = Replacement(live.name, kept_name(context.run.job, number, live.name), usage)
-            replaced.append(gives_up(item, usage, keep_old=options.keep_old))
+            replaced.append(describe_replaced(item, usage, keep_old=options.keep_old))
     return replace(
         plan, gives_up=tuple(replaced), notes=(*plan.notes, *notes), after=restores_of(server).last
     )
 
 
 def _check_destination(
-    context: EngineContext, destination: Destination, server: Survey, options: RestoreOptions
+    context: EngineContext, destination: Destination, server: ServerSurvey, options: RestoreOptions
 ) -> None:
     """Raise if the server is locked or cannot commit, if the new name is invalid, or if psql is too old."""
     require_free(context, destination.login, server.holders)
@@ -109,7 +109,7 @@ def _check_destination(
         gates.check_restricts(destination)
 
 
-def _check_new_name(destination: Destination, server: Survey, name: str) -> None:
+def _check_new_name(destination: Destination, server: ServerSurvey, name: str) -> None:
     """Raise if a database has the `name` given with ``--as``, unless a restore has left it incomplete."""
     existing = server.databases.get(name)
     if existing and not existing.incomplete:
@@ -137,7 +137,7 @@ def _check_table_restore(
     return replacement
 
 
-def _server_notes(server: Survey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
+def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
     """Return notes on how the restore affects roles, server-wide settings and the database postgres."""
     if options.table:
         return []
@@ -156,7 +156,7 @@ def _server_notes(server: Survey, options: RestoreOptions, asked: RecoveryOption
     return notes
 
 
-def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> str:
+def _absent_database_note(name: str, server: ServerSurvey, asked: RecoveryOptions) -> str:
     """Return a note about a requested database that the live server does not have.
 
     The last backup before the moment helps to tell a dropped database from a mistyped name. This never
@@ -177,7 +177,7 @@ def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> 
     )
 
 
-def _selected_databases(server: Survey, selection: Selection) -> list[LiveDatabase]:
+def _selected_databases(server: ServerSurvey, selection: Selection) -> list[LiveDatabase]:
     """Return the selected live databases: by default the user databases, or postgres if there are none."""
     names = selection.databases or user_databases(server) or BUILTIN_DATABASES[:1]
     return [live for name, live in server.databases.items() if name in names and selection.holds(name)]
@@ -190,7 +190,7 @@ def _check_table_name(context: EngineContext, login: Login, options: RestoreOpti
     """
     namesakes = query(context, login, _NAMED.format(literal(options.table)), database=options.databases[0])
     if namesakes and not options.rename:
-        name = Name(*namesakes[0])
+        name = QualifiedName(*namesakes[0])
         # a bare name may mean a dropped table of another schema, which only the recovered data shows
         is_certain = name.schema == "public" or options.table not in {name.name, identifier(name.name)}
         if is_certain or (options.may_replace_table and len(namesakes) == 1):

@@ -22,8 +22,8 @@ from hasteward_sql.postgresql.collect.client import Login, one_line, query
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.facts.configuration import configuration_line
 from hasteward_sql.postgresql.recovery.history import format_lsn, parse_lsn
-from hasteward_sql.postgresql.recovery.recovered import require_on_history, roll_back_prepared
-from hasteward_sql.postgresql.recovery.wal import FREE, WalCommit, WalReader, unreadable
+from hasteward_sql.postgresql.recovery.recovered_server import require_on_history, roll_back_prepared
+from hasteward_sql.postgresql.recovery.wal import FREE, WalCommit, WalReader, archive_error
 from hasteward_sql.postgresql.scratch import ISOLATED
 
 #: Without hot standby, the limits of the source need not be matched, however they were raised in the WAL.
@@ -194,13 +194,13 @@ def _wait_for_promotion(wal: WalReader, total: int) -> None:
         if state == "ready":
             return
         if int(free_kib) * 1024 < SPARE:
-            raise unreadable("the replay", "No space left", "")
+            raise archive_error("the replay", "No space left", "")
         if state == "ended":
             # up to its first segment, the server has read little but its settings
             if not int(segments or 0) or re.search(r"signal|memory|maximum number", answer.stderr):
                 hint = "--scratch-setting NAME=VALUE changes its settings"
                 raise Untried(f"the scratch server has ended: {one_line(answer.stderr)}", hint=hint)
-            raise unreadable("the archived WAL", answer.stderr, wal.stanza.hint("verify"))
+            raise archive_error("the archived WAL", answer.stderr, wal.stanza.hint("verify"))
         if log_size != previous_log_size:
             previous_log_size = log_size
             last_progress = clock.monotonic()

@@ -114,7 +114,7 @@ def command_of(archive_command: str) -> list[str]:
     return [program[1], *flags]
 
 
-def switched_off(why: str, hint: str = "") -> Refused:
+def not_set_up_error(why: str, hint: str = "") -> Refused:
     """Return the refusal for a server that is not set up for point-in-time recovery."""
     usual = "set up pgBackRest: archive_mode=on, archive_command='pgbackrest --stanza=NAME archive-push %p'"
     return Refused(why, hint=hint or usual, code="recovery.off")
@@ -126,12 +126,12 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     Raises Refused unless there is exactly one, and Untried if the repository cannot be read.
     """
     if not archive_command:
-        raise switched_off(f"the server in {server.login} does not archive its WAL")
+        raise not_set_up_error(f"the server in {server.login} does not archive its WAL")
     # the server chooses the program and its configuration, so root must not run it
     owner = capture(context, host, ["stat", "-L", "-c", "%u", "--", server.directory]).stdout.decode().strip()
     owner_hint = "run it on the server's host as the server's user: --via 'sudo -u postgres'"
     if owner in {"", "0"}:
-        raise switched_off(f"the data directory {server.directory} cannot be seen in {host}", owner_hint)
+        raise not_set_up_error(f"the data directory {server.directory} cannot be seen in {host}", owner_hint)
     place = like_scratch(context, host, owner, "")
     command = command_of(archive_command)
     answer = capture(context, place, [*command, *_QUIET, "--log-level-console=off", "--output=json", "info"])
@@ -152,7 +152,7 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
         )
     if matching or not _PROGRAM.search(archive_command):
         hint = "if a script calls pgBackRest: --via 'env PGBACKREST_CONFIG=FILE PGBACKREST_STANZA=NAME'"
-        raise switched_off("archive_command names no stanza of pgBackRest", hint)
+        raise not_set_up_error("archive_command names no stanza of pgBackRest", hint)
     check = Stanza("", tuple(command), place, owner, ()).hint("check")
     if answer.exit_status or unread:
         why = unread[0] if unread else first_error(answer.stderr)

@@ -74,7 +74,7 @@ class WalCommit:
     time: datetime
 
 
-def unreadable(what: str, why: str, hint: str) -> Refused:
+def archive_error(what: str, why: str, hint: str) -> Refused:
     """Return the refusal for something that could not be read from the archive.
 
     A full disk gets its own code, because it does not show that the archive is damaged.
@@ -128,7 +128,7 @@ class WalReader:
             elif fetch_error:
                 reach = f"; the last commit before it is of {in_utc(last.time)}" if last else ""
                 what = f"WAL segment {self.history.segment(next_segment)}"
-                raise unreadable(what, fetch_error + reach, self.stanza.hint("verify"))
+                raise archive_error(what, fetch_error + reach, self.stanza.hint("verify"))
 
     def _fetch_batch(self, first: int) -> tuple[int, str]:
         """Fetch a batch of WAL segments in parallel, starting with the segment number `first`.
@@ -168,7 +168,9 @@ class WalReader:
         argv = ["sh", "-c", _SCAN, "sh", self.location.folder, format_lsn(start), format_lsn(end), until]
         answer = capture(self.context, self.location.place, argv)
         if answer.exit_status or b"failed" in answer.stdout:
-            raise unreadable("the archived WAL", answer.stderr.partition("\n")[0], self.stanza.hint("verify"))
+            raise archive_error(
+                "the archived WAL", answer.stderr.partition("\n")[0], self.stanza.hint("verify")
+            )
         return answer.stdout.decode()
 
     def _check_target(

@@ -28,17 +28,11 @@ from hasteward import (
 from hasteward_sql.parallel import with_oom_kill
 from hasteward_sql.postgresql.collect.catalog import read_databases
 from hasteward_sql.postgresql.collect.lock import require_free
-from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
+from hasteward_sql.postgresql.collect.lock_diagnosis import explain_timeout
 from hasteward_sql.postgresql.facts.errors import what_to_provide
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import CRON, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
-from hasteward_sql.postgresql.restore import copies, counts, timescale, workers
-from hasteward_sql.postgresql.restore.admission import check_admission, connection_notes
-from hasteward_sql.postgresql.restore.blockers import blocker_notes
-from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_replaced
-from hasteward_sql.postgresql.restore.empty import to_fill
-from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_live,
@@ -49,39 +43,56 @@ from hasteward_sql.postgresql.restore.gates import (
     name_taken,
     source_major,
 )
-from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
-from hasteward_sql.postgresql.restore.in_place import fill
-from hasteward_sql.postgresql.restore.kept_writes import record_writes
-from hasteward_sql.postgresql.restore.load import Loader, sessions_for
-from hasteward_sql.postgresql.restore.owner import owned_only, within_rights
-from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, fill_plan, restore_plan
-from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases, select_roles
-from hasteward_sql.postgresql.restore.server_settings import server_settings
-from hasteward_sql.postgresql.restore.sql import swap_record
-from hasteward_sql.postgresql.restore.survey import leftovers, survey
-from hasteward_sql.postgresql.restore.swap import (
+from hasteward_sql.postgresql.restore.load import background_workers, counts
+from hasteward_sql.postgresql.restore.load.early_rename import vacancy_notes, vacated
+from hasteward_sql.postgresql.restore.load.snapshot import SnapshotLoader, sessions_for
+from hasteward_sql.postgresql.restore.model import (
+    CapacityCheck,
+    DatabaseExchange,
+    DatabaseRestore,
+    Destination,
+    IncomingDatabase,
+    NotesFor,
+    PreparedRestore,
+    ServerSurvey,
+    SwapContext,
+)
+from hasteward_sql.postgresql.restore.non_superuser.empty_database import database_to_fill
+from hasteward_sql.postgresql.restore.non_superuser.fill import fill
+from hasteward_sql.postgresql.restore.non_superuser.limits import limit_to_privileges, owned_only
+from hasteward_sql.postgresql.restore.plan import (
+    DatabaseUsage,
+    Replacement,
+    RestoreFacts,
+    fill_plan,
+    restore_plan,
+)
+from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
+from hasteward_sql.postgresql.restore.preflight.selection import (
+    expected_counts,
+    select_databases,
+    select_roles,
+)
+from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
+from hasteward_sql.postgresql.restore.preflight.upgrade import for_newer_version
+from hasteward_sql.postgresql.restore.scripts import copies, timescale
+from hasteward_sql.postgresql.restore.scripts.databases import swap_record
+from hasteward_sql.postgresql.restore.scripts.server_settings import server_settings
+from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
+from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers, drop_replaced
+from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
+from hasteward_sql.postgresql.restore.server.kept_writes import record_writes
+from hasteward_sql.postgresql.restore.server.lock import lock_server
+from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey
+from hasteward_sql.postgresql.restore.server.swap import (
     SwapUnknown,
     session_database,
-    standbys_caught_up,
     swap_all,
     swap_session,
-    swapped,
+    wait_for_standbys,
+    was_swapped,
 )
-from hasteward_sql.postgresql.restore.table import restore_table
-from hasteward_sql.postgresql.restore.target import (
-    CapacityCheck,
-    Destination,
-    Exchange,
-    Incoming,
-    Item,
-    NotesFor,
-    Survey,
-    SwapContext,
-    Target,
-)
-from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
-from hasteward_sql.postgresql.restore.upgrade import for_newer_version
-from hasteward_sql.postgresql.restore.vacancy import vacancy_notes, vacated
+from hasteward_sql.postgresql.restore.table.run import restore_table
 
 
 def restore(
@@ -97,7 +108,7 @@ def restore(
     # The server is queried first, while the manifest is still being fetched.
     server = survey(context, destination.login, loading=not options.table)
     require_free(context, destination.login, server.holders)
-    context = with_free_job(context, server)
+    context = with_unique_job(context, server)
     if options.table:
         return restore_table(
             context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
@@ -109,7 +120,7 @@ def restore(
         return RestoreOutcome(planned_only=True)
 
     names = [item.name for item in target.items]
-    with exclusive(context, destination, names) as locked:
+    with lock_server(context, destination, names) as locked:
         locked.require_as(server, names, target.new_roles)
         drop_leftovers(locked, target.leftovers.names)
         locked.begin(target.items)
@@ -123,13 +134,13 @@ def restore(
         else:
             with vacated(locked, target) as loadable:
                 outcome = execute(locked.context, loadable, source)
-            not_running = workers.start(locked.context, destination.login, target.items)
+            not_running = background_workers.start(locked.context, destination.login, target.items)
             outcome = replace(outcome, switched_off=(*outcome.switched_off, *not_running))
             if not target.keep_old:
                 outcome = replace(outcome, kept=drop_replaced(locked, target.items))
             record_writes(locked, outcome.kept)
 
-    replica_status = standbys_caught_up(context, destination.login)
+    replica_status = wait_for_standbys(context, destination.login)
     if replica_status:
         return replace(outcome, checks=(*outcome.checks, replica_status))
     return outcome
@@ -138,29 +149,29 @@ def restore(
 def prepare(
     context: EngineContext,
     destination: Destination,
-    server: Survey,
+    server: ServerSurvey,
     source: RestoreSource,
     options: RestoreOptions,
     *,
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
-) -> Target:
+) -> PreparedRestore:
     """Check the snapshot against the server, and return the restore with its plan. Changes nothing."""
     manifest = source.manifest
     wanted = _databases_to_restore(context, destination, server, manifest, options)
     check_version(manifest, destination.server, destination.texts.whole)
     check_name(options.rename)
-    leftover, lookalikes = leftovers(server)
+    leftover, lookalikes = find_leftovers(server)
     items = tuple(
         _build_item(context, manifest, server, options, name, number=number)
         for number, name in enumerate(wanted, 1)
     )
-    empty = to_fill(context, destination.login, server, items)
+    empty = database_to_fill(context, destination.login, server, items)
     if options.rename and items[0].live and not items[0].live.incomplete and not empty:
         raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
 
     names = [item.name for item in items]
-    notes = [*notes_for(names), *copies.notes(items), *workers.notes(items), *server.replica_notes]
+    notes = [*notes_for(names), *copies.notes(items), *background_workers.notes(items), *server.replica_notes]
     notes += _load_notes(manifest, items)
     snapshot_roles = select_roles(manifest.catalog, options)
     new_roles = tuple(name for name in snapshot_roles if name not in server.roles)
@@ -183,7 +194,7 @@ def prepare(
     if options.from_cluster and new_roles and "unseen" not in manifest.catalog:
         notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
     session = session_database(context, server, {*names, *leftover.names})
-    target = Target(
+    target = PreparedRestore(
         swap_context=SwapContext(destination.surveyed(server), session, server.superuser, setting_statements),
         items=items,
         new_roles=new_roles,
@@ -202,7 +213,7 @@ def prepare(
 
     if not destination.login.superuser:
         # This login cannot restore the server's settings, so the notes about them are replaced.
-        target, server_notes = within_rights(
+        target, server_notes = limit_to_privileges(
             context, target, source, server, force=options.force, empty=empty
         )
     if not empty and not destination.disposable:
@@ -217,7 +228,7 @@ def prepare(
 def _databases_to_restore(
     context: EngineContext,
     destination: Destination,
-    server: Survey,
+    server: ServerSurvey,
     manifest: Manifest,
     options: RestoreOptions,
 ) -> list[str]:
@@ -242,7 +253,7 @@ def _role_section_keys(manifest: Manifest, roles: Sequence[str]) -> tuple[str, .
     return tuple(key for key in keys if manifest.section(key) is not None)
 
 
-def _load_notes(manifest: Manifest, items: Sequence[Item]) -> list[str]:
+def _load_notes(manifest: Manifest, items: Sequence[DatabaseRestore]) -> list[str]:
     """Return the plan's notes about changes during the backup, and about loads that do not finish."""
     notes: list[str] = []
     for item in items:
@@ -261,8 +272,8 @@ def _load_notes(manifest: Manifest, items: Sequence[Item]) -> list[str]:
 
 
 def _check_logins(
-    context: EngineContext, target: Target, server: Survey, options: RestoreOptions
-) -> tuple[Target, list[str]]:
+    context: EngineContext, target: PreparedRestore, server: ServerSurvey, options: RestoreOptions
+) -> tuple[PreparedRestore, list[str]]:
     """Check that the sessions of the load can log in, and return the adjusted target with notes for the plan.
 
     A database is marked `vacates` if pg_hba.conf forces the load to use the live database's name. The notes
@@ -280,7 +291,9 @@ def _check_logins(
     return replace(target, items=items), notes
 
 
-def _build_plan(target: Target, source: RestoreSource, server: Survey, notes: Sequence[str]) -> Plan:
+def _build_plan(
+    target: PreparedRestore, source: RestoreSource, server: ServerSurvey, notes: Sequence[str]
+) -> Plan:
     """Build the plan that the user approves: to fill an empty database, or to load and swap."""
     if target.may_skip:
         notes = [*notes, MAY_SKIP]
@@ -302,14 +315,14 @@ def _build_plan(target: Target, source: RestoreSource, server: Survey, notes: Se
     return restore_plan([_replacement(item) for item in target.items], facts)
 
 
-def execute(context: EngineContext, target: Target, source: RestoreSource) -> RestoreOutcome:
+def execute(context: EngineContext, target: PreparedRestore, source: RestoreSource) -> RestoreOutcome:
     """Load the databases of an approved plan, verify them, and swap them in.
 
     After a failure, what was loaded is removed. If it is unknown whether the swap was committed, nothing is
     removed, because the loaded databases may be live.
     """
     swap_context = target.swap_context
-    loader = Loader(context, target)
+    loader = SnapshotLoader(context, target)
     context.reporter.emit(PhaseStarted("restore", "loading beside the live databases"))
     if target.as_superuser and swap_context.destination.login.superuser:
         text = "the dump is replayed as superuser: its functions can do anything"
@@ -329,7 +342,7 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
             except SwapUnknown:
                 raise
             except BaseException:
-                is_live = swapped(context, swap_context, exchanges)
+                is_live = was_swapped(context, swap_context, exchanges)
                 _resume_timescale_jobs(context, target, [item for item in target.items if item.live])
                 raise
             is_live = True
@@ -354,7 +367,9 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
     )
 
 
-def _resume_timescale_jobs(context: EngineContext, target: Target, items: Sequence[Item]) -> None:
+def _resume_timescale_jobs(
+    context: EngineContext, target: PreparedRestore, items: Sequence[DatabaseRestore]
+) -> None:
     """Restart TimescaleDB's job scheduler in `items`. A swap terminates it, even a swap that fails."""
     destination = target.swap_context.destination
     if not destination.disposable:
@@ -371,10 +386,10 @@ def _explain_failure(
     hint = what_to_provide(error.message, destination.texts.setting)
     if hint and isinstance(error, RunFailed) and not error.hint:
         return RunFailed(error.message, hint=hint, code=error.code)
-    return with_what_it_waited_for(context, destination.login, error, commits=True)
+    return explain_timeout(context, destination.login, error, commits=True)
 
 
-def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
+def _exchanges(context: EngineContext, target: PreparedRestore) -> tuple[DatabaseExchange, ...]:
     """Return the renames that make the loaded databases live.
 
     Raises RunFailed if a loaded database was dropped or replaced, so that no other database is swapped in.
@@ -389,9 +404,9 @@ def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
                 code="restore.changed",
             )
     return tuple(
-        Exchange(
+        DatabaseExchange(
             name=item.name,
-            incoming=Incoming(
+            incoming=IncomingDatabase(
                 item.loaded_as,
                 databases[item.loaded_as]["oid"],
                 comment=item.entry["comment"],
@@ -406,7 +421,9 @@ def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
     )
 
 
-def _revert(context: EngineContext, target: Target, loader: Loader, *, is_live: bool) -> None:
+def _revert(
+    context: EngineContext, target: PreparedRestore, loader: SnapshotLoader, *, is_live: bool
+) -> None:
     """Remove what a failed run has loaded. If the swap has made it live, only warn."""
     if is_live:
         names = ", ".join(item.name for item in target.items)
@@ -416,7 +433,7 @@ def _revert(context: EngineContext, target: Target, loader: Loader, *, is_live: 
     loader.undo()
 
 
-def describe_swap(items: Sequence[Item]) -> str:
+def describe_swap(items: Sequence[DatabaseRestore]) -> str:
     """Return the report's line that names the replaced and the newly created databases."""
     replaced = [item.name for item in items if item.live is not None]
     new = [item.name for item in items if item.live is None]
@@ -429,7 +446,7 @@ def describe_swap(items: Sequence[Item]) -> str:
 
 
 def _memberships_to_grant(
-    manifest: Manifest, server: Survey, new_roles: Sequence[str]
+    manifest: Manifest, server: ServerSurvey, new_roles: Sequence[str]
 ) -> tuple[list[Mapping[str, Any]], list[str]]:
     """Return the role memberships to grant, and the plan's notes about memberships revoked since the backup.
 
@@ -465,12 +482,12 @@ def split_memberships(
 def _build_item(
     context: EngineContext,
     manifest: Manifest,
-    server: Survey,
+    server: ServerSurvey,
     options: RestoreOptions,
     name: str,
     *,
     number: int,
-) -> Item:
+) -> DatabaseRestore:
     """Describe how the snapshot's database `name` is restored. `number` makes its temporary name unique.
 
     Settings that the server's version does not have are left out.
@@ -482,7 +499,7 @@ def _build_item(
     for row in entry["settings"]:
         supported = [setting for setting in row["config"] if server.knows(setting)]
         settings.append({**row, "config": supported})
-    return Item(
+    return DatabaseRestore(
         name=options.rename or name,
         new_name=f"{NEW_PREFIX}{context.run.job}_{number}",
         old_name=kept_name(context.run.job, number, options.rename or name),
@@ -523,19 +540,19 @@ def kept_name(job: str, number: int, name: str) -> str:
     return kept if len(kept.encode()) <= NAME_BYTES else f"{OLD_PREFIX}{job}_{number}"
 
 
-def _replacement(item: Item) -> Replacement:
+def _replacement(item: DatabaseRestore) -> Replacement:
     """Return what the plan shows about a restored database and the live database that it replaces."""
     live = item.live
     if live is None:
         renamed_from = "" if item.dumped_as == item.name else item.dumped_as
         return Replacement(item.name, item.old_name, live=None, dumped_as=renamed_from)
-    usage = Live(live.size, live.sessions, live.applications, live.activity)
+    usage = DatabaseUsage(live.size, live.sessions, live.applications, live.activity)
     return Replacement(item.name, item.old_name, usage)
 
 
 def _scope_notes(
     manifest: Manifest,
-    server: Survey,
+    server: ServerSurvey,
     wanted: Sequence[str],
     lookalikes: Sequence[str],
     dropped: Sequence[str],
@@ -563,7 +580,7 @@ def _scope_notes(
     return notes
 
 
-def _omission_notes(catalog: Mapping[str, Any], server: Survey, wanted: Sequence[str]) -> list[str]:
+def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Sequence[str]) -> list[str]:
     """Return the plan's notes about what a restore of the `wanted` databases does not bring back."""
     notes = []
     if unseen := catalog.get("unseen"):

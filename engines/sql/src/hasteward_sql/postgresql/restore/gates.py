@@ -8,13 +8,19 @@ from collections.abc import Collection, Iterable
 
 from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
 from hasteward_sql.formatting import some
-from hasteward_sql.postgresql.collect.waits import STANDBY_HINT
+from hasteward_sql.postgresql.collect.lock_diagnosis import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role, is_file_table
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
-from hasteward_sql.postgresql.restore.replay import restricts
-from hasteward_sql.postgresql.restore.target import Destination, Item, LiveDatabase, Survey, Texts
+from hasteward_sql.postgresql.restore.model import (
+    DatabaseRestore,
+    Destination,
+    LiveDatabase,
+    ServerSurvey,
+    Texts,
+)
+from hasteward_sql.postgresql.restore.scripts.replay import supports_restrict
 
 SUPERUSER_HINT = (
     "--as-superuser runs all code in the dump as superuser: only if you trust everyone who could write to it"
@@ -107,7 +113,7 @@ def check_version(manifest: Manifest, server: Release, whole: str) -> None:
         )
 
 
-def check_commits(texts: Texts, server: Survey) -> None:
+def check_commits(texts: Texts, server: ServerSurvey) -> None:
     """Refuse a server on which the first commit would wait forever for a synchronous standby."""
     if server.waiting:
         raise Refused(
@@ -117,14 +123,16 @@ def check_commits(texts: Texts, server: Survey) -> None:
         )
 
 
-def check_live(texts: Texts, items: Iterable[Item], server: Survey, roles: frozenset[str]) -> None:
+def check_live(
+    texts: Texts, items: Iterable[DatabaseRestore], server: ServerSurvey, roles: frozenset[str]
+) -> None:
     """Refuse if a live database cannot be replaced, or a needed owner or tablespace is missing.
 
     `roles` are all roles that will exist after the restore.
     """
     for item in items:
         if item.live is not None:
-            check_bound(
+            check_swappable(
                 texts, item.live, copy=item.copy, resumed=item.subscriptions if item.subscribes else ()
             )
         if item.entry["owner"] not in roles:
@@ -143,7 +151,7 @@ def check_live(texts: Texts, items: Iterable[Item], server: Survey, roles: froze
             )
 
 
-def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collection[str] = ()) -> None:
+def check_swappable(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collection[str] = ()) -> None:
     """Refuse a live database that this login cannot rename, or that other objects are bound to.
 
     Prepared transactions, logical slots and subscriptions would stay with the replaced database. There are
@@ -193,7 +201,7 @@ def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collec
 
 
 def check_needs(
-    destination: Destination, server: Survey, items: Iterable[Item], options: RestoreOptions
+    destination: Destination, server: ServerSurvey, items: Iterable[DatabaseRestore], options: RestoreOptions
 ) -> list[str]:
     """Refuse if an extension is not available, or if the dump cannot be loaded safely without a superuser.
 
@@ -219,7 +227,7 @@ def check_needs(
 
 def check_restricts(destination: Destination) -> None:
     r"""Refuse a psql without ``\restrict``, because it would run backslash commands that a dump contains."""
-    if not restricts(destination.client.number):
+    if not supports_restrict(destination.client.number):
         raise Refused(
             f"psql of PostgreSQL {destination.client.text} has no \\restrict, so commands in the dump could"
             " run programs",
@@ -228,7 +236,7 @@ def check_restricts(destination: Destination) -> None:
         )
 
 
-def disables_file_fdw(destination: Destination, item: Item) -> bool:
+def disables_file_fdw(destination: Destination, item: DatabaseRestore) -> bool:
     """Whether file_fdw is disabled, so that the loading role may define its tables but cannot read a file.
 
     That suits only a scratch server, and only if no materialized view may need the files.
@@ -236,7 +244,9 @@ def disables_file_fdw(destination: Destination, item: Item) -> bool:
     return destination.disposable and not item.may_have("materialized_views")
 
 
-def _check_needs_no_superuser(destination: Destination, server: Survey, items: Iterable[Item]) -> None:
+def _check_needs_no_superuser(
+    destination: Destination, server: ServerSurvey, items: Iterable[DatabaseRestore]
+) -> None:
     """Refuse a database that has objects which only a superuser can create."""
     login = destination.login
     hint = SUPERUSER_HINT
@@ -255,7 +265,7 @@ def _check_needs_no_superuser(destination: Destination, server: Survey, items: I
             )
 
 
-def _privileged_extensions(server: Survey, item: Item) -> list[str]:
+def _privileged_extensions(server: ServerSurvey, item: DatabaseRestore) -> list[str]:
     """Name the extensions in a user schema that an unprivileged role cannot create.
 
     They only add detail to a refusal and never cause one, because the load creates them itself.
@@ -267,7 +277,7 @@ def _privileged_extensions(server: Survey, item: Item) -> list[str]:
     ]
 
 
-def space_needed(items: Iterable[Item], wal_growth: int) -> tuple[int, int]:
+def space_needed(items: Iterable[DatabaseRestore], wal_growth: int) -> tuple[int, int]:
     """Return the bytes that the restore needs on the data volume, and on the WAL volume.
 
     A load writes as much WAL as data. Checkpoints recycle the WAL once it reaches `wal_growth`, unless

@@ -10,7 +10,7 @@ from hasteward_sql.formatting import counted, human
 
 
 @dataclass(frozen=True, slots=True)
-class Live:
+class DatabaseUsage:
     """A database before it is replaced."""
 
     size: int
@@ -25,7 +25,7 @@ class Replacement:
 
     name: str
     old_name: str
-    live: Live | None
+    live: DatabaseUsage | None
     dumped_as: str = ""
 
 
@@ -80,7 +80,9 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     return Plan(
         title=facts.title,
         steps=tuple(steps),
-        gives_up=tuple(gives_up(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live),
+        gives_up=tuple(
+            describe_replaced(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live
+        ),
         notes=(*activity_notes(activities), *facts.notes),
     )
 
@@ -147,7 +149,7 @@ def _swap_step(item: Replacement, *, keep_old: bool) -> Step:
     return Step(f"in one transaction: {action}; {fate}", reversal)
 
 
-def gives_up(item: Replacement, live: Live, *, keep_old: bool) -> str:
+def describe_replaced(item: Replacement, live: DatabaseUsage, *, keep_old: bool) -> str:
     """Describe a replaced database, and whether it is kept, for the plan's list of data at stake."""
     fate = f"kept as {item.old_name}" if keep_old else "DROPPED, not kept"
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""

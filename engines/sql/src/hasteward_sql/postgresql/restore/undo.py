@@ -20,32 +20,30 @@ from hasteward import (
 )
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.postgresql.collect.lock import require_free
-from hasteward_sql.postgresql.facts.marks import Kept, Swap, read_mark
-from hasteward_sql.postgresql.restore import (
-    kept_name,
-    timescale,
-)
-from hasteward_sql.postgresql.restore.blockers import blocker_notes
-from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
-from hasteward_sql.postgresql.restore.exclusive import exclusive
-from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
-from hasteward_sql.postgresql.restore.history import restores_of, swaps_of, with_free_job
-from hasteward_sql.postgresql.restore.kept_writes import record_writes
-from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps, replica_steps
-from hasteward_sql.postgresql.restore.sql import swap_record
-from hasteward_sql.postgresql.restore.survey import leftovers, survey
-from hasteward_sql.postgresql.restore.swap import standbys_caught_up, swap_all, swap_session
-from hasteward_sql.postgresql.restore.table_replace import undo_replacement
-from hasteward_sql.postgresql.restore.table_undo import added_tables, undo_table
-from hasteward_sql.postgresql.restore.target import (
+from hasteward_sql.postgresql.facts.marks import KeptMark, Swap, read_mark
+from hasteward_sql.postgresql.restore import kept_name
+from hasteward_sql.postgresql.restore.gates import check_commits, check_swappable
+from hasteward_sql.postgresql.restore.model import (
+    DatabaseExchange,
     Destination,
-    Exchange,
-    Incoming,
+    IncomingDatabase,
     Leftovers,
     LiveDatabase,
     NotesFor,
-    Survey,
+    ServerSurvey,
 )
+from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps, replica_steps
+from hasteward_sql.postgresql.restore.scripts import timescale
+from hasteward_sql.postgresql.restore.scripts.databases import swap_record
+from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
+from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers
+from hasteward_sql.postgresql.restore.server.history import restores_of, swaps_of, with_unique_job
+from hasteward_sql.postgresql.restore.server.kept_writes import record_writes
+from hasteward_sql.postgresql.restore.server.lock import lock_server
+from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey
+from hasteward_sql.postgresql.restore.server.swap import swap_all, swap_session, wait_for_standbys
+from hasteward_sql.postgresql.restore.table.row_replacement import undo_replacement
+from hasteward_sql.postgresql.restore.table.undo import added_tables, undo_table
 
 
 def undo_restore(
@@ -58,10 +56,10 @@ def undo_restore(
     server = survey(context, destination.login)
     require_free(context, destination.login, server.holders)
     check_commits(destination.texts, server)
-    context = with_free_job(context, server)
+    context = with_unique_job(context, server)
     restores = restores_of(server)
     swaps = swaps_of(server)
-    leftover, _ = leftovers(server)
+    leftover, _ = find_leftovers(server)
     half_loaded = replace(leftover, unwanted=())
     own_restores = restores.within(context.share)
 
@@ -109,17 +107,17 @@ def undo_restore(
     )
     undone = tuple(_describe_undone(exchange) for exchange in exchanges)
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
-    standbys_caught_up(context, destination.login)
+    wait_for_standbys(context, destination.login)
     return PutBack(chosen_run, undone, kept_names)
 
 
 def _swap_back(
     context: EngineContext,
     destination: Destination,
-    server: Survey,
-    exchanges: Sequence[Exchange],
+    server: ServerSurvey,
+    exchanges: Sequence[DatabaseExchange],
     *,
-    kept_databases: Sequence[Kept],
+    kept_databases: Sequence[KeptMark],
     to_drop: Sequence[str],
 ) -> tuple[str, ...]:
     """Lock the server, drop the leftovers `to_drop`, and make the `kept_databases` live again.
@@ -128,7 +126,7 @@ def _swap_back(
     """
     names = [exchange.name for exchange in exchanges]
     renamed = names + [kept.name for kept in kept_databases]
-    with exclusive(context, destination, names) as locked:
+    with lock_server(context, destination, names) as locked:
         locked.require_as(server, renamed)
         drop_leftovers(locked, to_drop, phase="undo")
         swap_entry = swap_record(exchanges, context.run.id, context.run.job, undo=True, keep=True)
@@ -144,19 +142,21 @@ def _swap_back(
     return swap_entry.kept
 
 
-def _check_renamable(destination: Destination, server: Survey, exchanges: Sequence[Exchange]) -> list[str]:
+def _check_renamable(
+    destination: Destination, server: ServerSurvey, exchanges: Sequence[DatabaseExchange]
+) -> list[str]:
     """Refuse a database that cannot be renamed. Return notes about the locks that are in the way."""
     notes = []
     for exchange in exchanges:
         returning = server.databases[exchange.incoming.name] if exchange.incoming else None
         for database in (exchange.outgoing, returning):
             if database is not None:
-                check_bound(destination.texts, database, copy=True)
+                check_swappable(destination.texts, database, copy=True)
                 notes += blocker_notes(database.lock_holders)
     return notes
 
 
-def _interrupted_runs(server: Survey, leftover: Leftovers) -> set[str]:
+def _interrupted_runs(server: ServerSurvey, leftover: Leftovers) -> set[str]:
     """Return the ids of the runs that died while loading, according to the marks on their leftovers.
 
     The temporary database for the swap's session (``..._0``) does not count: it may be left after a swap.
@@ -167,7 +167,7 @@ def _interrupted_runs(server: Survey, leftover: Leftovers) -> set[str]:
 
 
 def _undo_interrupted(
-    context: EngineContext, destination: Destination, server: Survey, leftover: Leftovers, run: str
+    context: EngineContext, destination: Destination, server: ServerSurvey, leftover: Leftovers, run: str
 ) -> PutBack:
     """Undo a restore that died before its swap, by dropping its leftovers. Nothing of it is live."""
     steps = tuple(
@@ -177,13 +177,13 @@ def _undo_interrupted(
     notes = ("the live databases stay as they are",)
     if not context.approve(Plan(title, steps, notes=notes, after=restores_of(server).last)):
         return PutBack(run, planned_only=True)
-    with exclusive(context, destination) as locked:
+    with lock_server(context, destination) as locked:
         locked.require_as(server, ())
         dropped = drop_leftovers(locked, leftover.names, phase="undo")
     return PutBack(run or "(not known)", tuple(f"dropped {name}" for name in dropped))
 
 
-def _describe_undone(exchange: Exchange) -> str:
+def _describe_undone(exchange: DatabaseExchange) -> str:
     """Return the result's line about what the undo has done to one database."""
     if exchange.incoming is None:
         return f"database {exchange.name} is set aside: its name was free before the restore"
@@ -193,10 +193,10 @@ def _describe_undone(exchange: Exchange) -> str:
 def _reverse_exchanges(
     context: EngineContext,
     destination: Destination,
-    server: Survey,
+    server: ServerSurvey,
     swap: Swap,
-    kept_databases: Sequence[Kept],
-) -> list[Exchange]:
+    kept_databases: Sequence[KeptMark],
+) -> list[DatabaseExchange]:
     """Return the renames that reverse `swap`: kept databases come back, and added databases are set aside.
 
     Raises Refused if a kept database was dropped, or if the restored database has been replaced again.
@@ -218,19 +218,19 @@ def _reverse_exchanges(
         is_its_load = live is not None and live.incomplete and live.loaded_by == swap.run
         if live is not None and live.oid != kept.successor and not is_its_load:
             raise _replaced_again(destination, kept)
-        incoming = Incoming(
+        incoming = IncomingDatabase(
             kept.name, returning.oid, comment=returning.comment, limit=None, template=kept.template, kept=True
         )
         old_name = kept_name(job, number, kept.database)
-        exchanges.append(Exchange(kept.database, incoming, live, old_name))
+        exchanges.append(DatabaseExchange(kept.database, incoming, live, old_name))
     for number, (name, oid) in enumerate(sorted(swap.free.items()), len(exchanges) + 1):
         live = server.databases.get(name)
         if live is not None and live.oid == oid:
-            exchanges.append(Exchange(name, None, live, kept_name(job, number, name)))
+            exchanges.append(DatabaseExchange(name, None, live, kept_name(job, number, name)))
     return exchanges
 
 
-def _replaced_again(destination: Destination, kept: Kept) -> Refused:
+def _replaced_again(destination: Destination, kept: KeptMark) -> Refused:
     """Return the refusal to undo a run whose restored database has been replaced again since."""
     return Refused(
         f"database {kept.database} was replaced again after run {kept.swap.run}",
@@ -243,7 +243,7 @@ def _replaced_again(destination: Destination, kept: Kept) -> Refused:
 def _plan(
     destination: Destination,
     run: str,
-    exchanges: Sequence[Exchange],
+    exchanges: Sequence[DatabaseExchange],
     notes: Sequence[str],
     leftover: Leftovers,
 ) -> Plan:
@@ -264,13 +264,13 @@ def _plan(
     )
 
 
-def _gives_up(exchange: Exchange, live: LiveDatabase) -> str:
+def _gives_up(exchange: DatabaseExchange, live: LiveDatabase) -> str:
     """Describe a live database that the undo sets aside, for the plan's list of data at stake."""
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
     return f"database {live.name} ({human(live.size)}{open_now}) as it is now; kept as {exchange.old_name}"
 
 
-def _describe_step(exchange: Exchange) -> str:
+def _describe_step(exchange: DatabaseExchange) -> str:
     """Return the text of the plan's step that swaps one database back."""
     parts = [f"in one transaction with the others: end the sessions of {exchange.name}"]
     if exchange.outgoing is not None:

@@ -27,7 +27,7 @@ _LENGTH = struct.Struct("<i")
 _LENGTHS = range(5, 32 * 1024 * 1024)
 
 
-class Name(NamedTuple):
+class CollectionName(NamedTuple):
     """The namespace of a collection."""
 
     database: str
@@ -37,26 +37,28 @@ class Name(NamedTuple):
         return f"{self.database}.{self.collection}"
 
     @classmethod
-    def of(cls, text: str) -> Name:
+    def of(cls, text: str) -> CollectionName:
         """Parse ``database.collection``; only the latter may hold a dot."""
         database, _, collection = text.partition(".")
         return cls(database, collection)
 
     @property
-    def owner(self) -> Name:
+    def owner(self) -> CollectionName:
         """For a ``system.buckets.*`` collection, the name of its time series; otherwise the name itself."""
-        return Name(self.database, self.collection.removeprefix(BUCKETS))
+        return CollectionName(self.database, self.collection.removeprefix(BUCKETS))
 
 
-OPLOG: Final = Name("", "oplog")
+OPLOG: Final = CollectionName("", "oplog")
 #: the documents of a time series are in a collection with this before its name
 BUCKETS: Final = "system.buckets."
 #: stored JavaScript, which the tools refuse to drop
 FUNCTIONS: Final = "system.js"
-ACCOUNTS: Final = frozenset({Name("admin", "system.users"), Name("admin", "system.roles")})
+ACCOUNTS: Final = frozenset(
+    {CollectionName("admin", "system.users"), CollectionName("admin", "system.roles")}
+)
 
 
-class Kind(StrEnum):
+class CollectionKind(StrEnum):
     """The kind of a collection. Only a plain collection has a UUID and can be renamed."""
 
     COLLECTION = "collection"
@@ -68,7 +70,7 @@ class Kind(StrEnum):
 class Collection:
     """A collection as the prelude lists it. `entry` is its document there."""
 
-    name: Name
+    name: CollectionName
     entry: Mapping[str, Any]
 
     @cached_property
@@ -88,11 +90,11 @@ class Collection:
         return str(self.metadata.get("uuid", ""))
 
     @property
-    def kind(self) -> Kind:
+    def kind(self) -> CollectionKind:
         """Whether this is a plain collection, a view or a time series."""
         if "timeseries" in self.options:
-            return Kind.TIME_SERIES
-        return Kind.VIEW if "viewOn" in self.options else Kind.COLLECTION
+            return CollectionKind.TIME_SERIES
+        return CollectionKind.VIEW if "viewOn" in self.options else CollectionKind.COLLECTION
 
     def with_options(self, options: Mapping[str, Any]) -> Collection:
         """Return a copy of the collection with these options (in Extended JSON) added."""
@@ -113,7 +115,7 @@ class Prelude:
         return str(self.header["server_version"])
 
     @property
-    def names(self) -> list[Name]:
+    def names(self) -> list[CollectionName]:
         """The names of all collections in the archive."""
         return [collection.name for collection in self.collections]
 
@@ -127,7 +129,7 @@ class Prelude:
         """Whether the archive ends with an oplog, which has the writes made during the dump."""
         return OPLOG in self.names
 
-    def without_validation(self, names: Sequence[Name]) -> Prelude:
+    def without_validation(self, names: Sequence[CollectionName]) -> Prelude:
         """Return a prelude in which the named collections keep their validators, but switched off."""
         off = {"validationLevel": "off"}
         changed = (
@@ -141,7 +143,7 @@ class Prelude:
 class Documents:
     """A batch of documents of one collection, as raw BSON."""
 
-    name: Name
+    name: CollectionName
     documents: list[bytes]
 
 
@@ -149,14 +151,14 @@ class Documents:
 class End:
     """The end of a collection, with the CRC-64 of its documents."""
 
-    name: Name
+    name: CollectionName
     crc: int
 
 
 Piece = Prelude | Documents | End
 
 
-class Reader:
+class ArchiveReader:
     """Splits the bytes of an archive into pieces. Raises Unproven if they are not an archive."""
 
     def __init__(self) -> None:
@@ -249,20 +251,20 @@ class Reader:
                 yield End(_name_in(header), header["CRC"])
 
 
-def _name_in(header: Mapping[str, Any]) -> Name:
-    return Name(header["db"], header["collection"])
+def _name_in(header: Mapping[str, Any]) -> CollectionName:
+    return CollectionName(header["db"], header["collection"])
 
 
 def _damaged_archive_error(why: str) -> Unproven:
     return Unproven(f"the archive of mongodump is not whole: {why}", code="proof.end_marker")
 
 
-class Writer:
+class ArchiveWriter:
     """Encodes pieces as an archive. The bytes do not depend on how the documents were split into pieces."""
 
     def __init__(self) -> None:
-        self._open_collection: Name | None = None
-        self._begun: set[Name] = set()
+        self._open_collection: CollectionName | None = None
+        self._begun: set[CollectionName] = set()
 
     def encode(self, piece: Piece) -> bytes:
         """Return the bytes for the next piece. Successive documents of a collection share a block."""
@@ -289,10 +291,10 @@ class Writer:
         return terminator
 
 
-def _name_fields(name: Name) -> dict[str, str]:
+def _name_fields(name: CollectionName) -> dict[str, str]:
     return {"db": name.database, "collection": name.collection}
 
 
-def _header(name: Name, *, end: bool, crc: int) -> bytes:
+def _header(name: CollectionName, *, end: bool, crc: int) -> bytes:
     """Encode the header of a block. With `end`, it says that the collection has no more documents."""
     return bson.encode({**_name_fields(name), "EOF": end, "CRC": bson.Int64(crc)})

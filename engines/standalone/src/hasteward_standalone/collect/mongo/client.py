@@ -33,13 +33,13 @@ from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
 from hasteward_standalone.collect.mongo.archive import (
     OPLOG,
+    ArchiveReader,
+    ArchiveWriter,
     Collection,
+    CollectionName,
     Documents,
-    Name,
     Piece,
     Prelude,
-    Reader,
-    Writer,
 )
 from hasteward_standalone.collect.mongo.oplog import as_pieces
 
@@ -49,7 +49,7 @@ EXTERNAL = "$external"
 #: the option that also loads documents that are older than their collection's validator
 BYPASS = "--bypassDocumentValidation"
 #: part of the error when a validator rejects a document
-INVALID = "failed validation"
+VALIDATION_FAILED = "failed validation"
 #: With --quiet, the tools do not say why they fail. Without, their progress bars would hide a stall.
 _DUMP = r"""trap : TERM
 { said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
@@ -90,7 +90,9 @@ _HINTS = {
     "exited with 137": "it was killed, most likely for lack of memory: raise the limit where it runs",
     "not authorized": "a backup needs the role backup; a restore needs the role restore too",
     "NotWritablePrimary|NotPrimary|not primary": "restore into the primary: --db-host HOST",
-    INVALID: "--force restores with validationLevel off; or grant the role dbOwner, which can bypass it",
+    VALIDATION_FAILED: (
+        "--force restores with validationLevel off; or grant the role dbOwner, which can bypass it"
+    ),
     "renames occur|oplog overflow": "run it again: a rename, or too small an oplog, leaves no single moment",
 }
 
@@ -137,7 +139,7 @@ class Client:
 
     def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
         """Run mongodump and pass each piece to `take`. The archive is verified only when this returns."""
-        reader = Reader()
+        reader = ArchiveReader()
 
         def write(data: bytes | memoryview) -> None:
             for piece in reader.feed(data):
@@ -149,11 +151,13 @@ class Client:
             download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
         reader.finish()
 
-    def dump_collection(self, context: EngineContext, take: Callable[[Piece], None], name: Name) -> None:
+    def dump_collection(
+        self, context: EngineContext, take: Callable[[Piece], None], name: CollectionName
+    ) -> None:
         """Dump a single collection, and pass each piece of the archive to `take`."""
         self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}")
 
-    def documents(self, context: EngineContext, name: Name) -> list[dict[str, Any]]:
+    def documents(self, context: EngineContext, name: CollectionName) -> list[dict[str, Any]]:
         """Return all documents of a small collection, sorted by ``_id``."""
         pieces: list[Piece] = []
         self.dump_collection(context, pieces.append, name)
@@ -175,10 +179,16 @@ class Client:
 
     def load(self, context: EngineContext, pieces: Iterable[Piece], *options: str, what: str) -> None:
         """Load the pieces of an archive with mongorestore. `what` names the action in messages."""
-        self._send(context, "mongorestore", ["--archive", *options], map(Writer().encode, pieces), what=what)
+        self._send(
+            context, "mongorestore", ["--archive", *options], map(ArchiveWriter().encode, pieces), what=what
+        )
 
     def import_json(
-        self, context: EngineContext, name: Name, documents: Sequence[Mapping[str, Any]], *options: str
+        self,
+        context: EngineContext,
+        name: CollectionName,
+        documents: Sequence[Mapping[str, Any]],
+        *options: str,
     ) -> None:
         """Insert documents with mongoimport."""
         import_options = [
@@ -289,7 +299,7 @@ def oplog_archive(server: Prelude, entries: Sequence[Mapping[str, Any]]) -> list
     return [Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),)), *as_pieces(entries)]
 
 
-def insert(name: Name, document: Mapping[str, Any]) -> Mapping[str, Any]:
+def insert(name: CollectionName, document: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the oplog entry that inserts a document, or replaces the one with its ``_id``."""
     return {"op": "i", "ns": str(name), "o": document}
 
@@ -299,7 +309,7 @@ def command(database: str, **body: Any) -> Mapping[str, Any]:
     return {"op": "c", "ns": f"{database}.$cmd", "o": body}
 
 
-def drop(name: Name) -> Mapping[str, Any]:
+def drop(name: CollectionName) -> Mapping[str, Any]:
     """Return the oplog entry that drops a collection or a view."""
     return command(name.database, drop=name.collection)
 
@@ -308,11 +318,11 @@ def find_tools(context: EngineContext, place: Place) -> Algorithm:
     """Return the digest that streams from `place` use. Raise DependencyError if it has no mongodump."""
     answer = capture(context, place, ["sh", "-c", "command -v mongodump"])
     if answer.exit_status != 0:
-        raise no_tool("mongodump", place)
+        raise missing_tool_error("mongodump", place)
     return answer.algorithm
 
 
-def no_tool(program: str, place: Place) -> DependencyError:
+def missing_tool_error(program: str, place: Place) -> DependencyError:
     """Return the error for one of the tools that is missing."""
     hint = "install the MongoDB Database Tools there"
     return DependencyError(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")

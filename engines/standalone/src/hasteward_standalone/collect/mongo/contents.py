@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from hasteward import Contents, Item, RestoreSource
 from hasteward_sql.contents import WITHOUT_ROWS, of_databases
-from hasteward_standalone.collect.mongo.archive import BUCKETS, Kind, Prelude, Reader
+from hasteward_standalone.collect.mongo.archive import BUCKETS, ArchiveReader, CollectionKind, Prelude
 from hasteward_standalone.collect.mongo.journal import is_live
 from hasteward_standalone.collect.mongo.selection import saved_databases
 
@@ -17,7 +17,7 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
     Two sources are combined: the catalog has only the largest collections, and the archive's prelude lacks
     the collections created during the dump.
     """
-    reader = Reader()
+    reader = ArchiveReader()
     catalog = source.manifest.catalog
     pieces = (
         piece for _, chunks in source.read(["archive"]) for chunk in chunks for piece in reader.feed(chunk)
@@ -34,7 +34,7 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
         own = (listed for listed in prelude.collections if listed.name.database == database)
         kinds = {listed.name.collection: listed.kind for listed in own if is_live(listed.name)}
         for name in {name.removeprefix(BUCKETS) for name in (*kinds, *sizes)}:
-            if kinds.get(name) is Kind.VIEW:
+            if kinds.get(name) is CollectionKind.VIEW:
                 yield Item(name, "view", (database, name))
             elif name in emptied:
                 yield Item(name, "collection", (database, name), note=WITHOUT_ROWS)

@@ -15,13 +15,13 @@ from enum import StrEnum
 from typing import Any, Final
 
 from hasteward import EngineContext, Refused, Restores, RunSubject, ServerShare
-from hasteward_standalone.collect.mongo.archive import Collection, Kind, Name, Prelude
+from hasteward_standalone.collect.mongo.archive import Collection, CollectionKind, CollectionName, Prelude
 from hasteward_standalone.collect.mongo.client import Client
 
-JOURNAL: Final = Name("hasteward_journal", "restores")
+JOURNAL: Final = CollectionName("hasteward_journal", "restores")
 NEW: Final = "hasteward_new_"
 OLD: Final = "hasteward_old_"
-OURS: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
+STAGED_OR_KEPT: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
 #: the fields of a record that are stored beside its JSON
 _LATER_FIELDS = ("copies", "cluster", "claimed", "digests")
 
@@ -36,7 +36,7 @@ class Phase(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class JournalRecord:
     """A journal entry: one phase of a restore or of an undo."""
 
     run: str
@@ -86,7 +86,7 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class ServerState:
     """The collections of a server, and its journal: a record for each phase of each run, oldest first.
 
     `copied` are records that came along when somebody copied a database. They say nothing of the original,
@@ -94,11 +94,11 @@ class State:
     """
 
     listing: Prelude
-    journal: tuple[Record, ...]
-    copied: tuple[Record, ...] = ()
+    journal: tuple[JournalRecord, ...]
+    copied: tuple[JournalRecord, ...] = ()
     share: ServerShare = field(default_factory=ServerShare)
 
-    def owns(self, name: Name) -> bool:
+    def owns(self, name: CollectionName) -> bool:
         """Return whether a staged or kept collection belongs to this cluster, which may share its server."""
         subjects = [
             record.subject
@@ -108,13 +108,13 @@ class State:
         return any(self.share.owns(name.database, subject) for subject in subjects or [None])
 
     @property
-    def open_runs(self) -> list[Record]:
+    def open_runs(self) -> list[JournalRecord]:
         """The runs that were interrupted or are still running; at most one for each journal."""
         last = {record.home: record for record in self.journal}
         return [record for record in last.values() if record.phase in {Phase.LOADING, Phase.SWAPPING}]
 
     @property
-    def unfinished(self) -> Record | None:
+    def unfinished(self) -> JournalRecord | None:
         """The open run to deal with first, or None.
 
         A half-done swap counts for every cluster of the server. Otherwise only this cluster's runs count.
@@ -123,12 +123,12 @@ class State:
         return self.half_swapped or next(own, None)
 
     @property
-    def half_swapped(self) -> Record | None:
+    def half_swapped(self) -> JournalRecord | None:
         """A run that has begun its swap and not finished it, or None."""
         return next((record for record in self.open_runs if record.phase is Phase.SWAPPING), None)
 
     @property
-    def runs(self) -> list[Record]:
+    def runs(self) -> list[JournalRecord]:
         """The last record of each run, in the order in which they began."""
         return list({record.run: record for record in self.journal}.values())
 
@@ -149,50 +149,52 @@ class State:
         return restores
 
     @property
-    def staged(self) -> list[Name]:
+    def staged(self) -> list[CollectionName]:
         """This cluster's collections that were never live: loaded by a restore, or copied aside in vain."""
         return [name for name in (*self._with_prefix(NEW), *self.spare_copies) if self.owns(name)]
 
     @property
-    def spare_copies(self) -> list[Name]:
+    def spare_copies(self) -> list[CollectionName]:
         """The copies of live collections made by a run that ended before its swap. They may be partial."""
         jobs_with_kept_data = {record.job for record in self.journal if record.outgoing or not record.copies}
         aborted_jobs = {record.job for record in self.journal} - jobs_with_kept_data
         return [name for name in self._with_prefix(OLD) if job_of(name) in aborted_jobs]
 
     @property
-    def foreign(self) -> list[Name]:
+    def foreign(self) -> list[CollectionName]:
         """The collections staged by runs whose journal this login cannot see."""
         jobs = {record.job for record in (*self.journal, *self.copied)}
         return [name for name in self._with_prefix(NEW) if job_of(name) not in jobs]
 
     @property
-    def foreign_swaps(self) -> list[Name]:
+    def foreign_swaps(self) -> list[CollectionName]:
         """The collections staged by another login's run that has already begun to replace live
         collections.
         """
         jobs = set(map(job_of, self._with_prefix(OLD)))
         return [name for name in self.foreign if job_of(name) in jobs]
 
-    def _with_prefix(self, prefix: str) -> list[Name]:
+    def _with_prefix(self, prefix: str) -> list[CollectionName]:
         """Return the staged (`NEW`) or kept (`OLD`) collections, depending on `prefix`."""
         return [name for name in self.listing.names if job_of(name) and name.collection.startswith(prefix)]
 
     @property
-    def time_series(self) -> set[Name]:
+    def time_series(self) -> set[CollectionName]:
         """The names of the time series in all databases."""
         return {
-            collection.name for collection in self.listing.collections if collection.kind is Kind.TIME_SERIES
+            collection.name
+            for collection in self.listing.collections
+            if collection.kind is CollectionKind.TIME_SERIES
         }
 
     @property
-    def incomplete(self) -> dict[Name, Record]:
+    def incomplete(self) -> dict[CollectionName, JournalRecord]:
         """The time series whose load has not ended, each with the run that was loading it."""
         last = {}
         for record in self.journal:
             if not record.undoes:
                 for namespace in record.in_place:
-                    last[Name.of(namespace)] = record
+                    last[CollectionName.of(namespace)] = record
         return {
             name: last[name]
             for name in sorted(self.time_series & last.keys())
@@ -208,30 +210,32 @@ class State:
         ]
 
 
-def journal_in(home: str) -> Name:
+def journal_in(home: str) -> CollectionName:
     """Return the name of the journal collection in the database `home`."""
-    return JOURNAL if home == JOURNAL.database else Name(home, "hasteward_journal")
+    return JOURNAL if home == JOURNAL.database else CollectionName(home, "hasteward_journal")
 
 
-def lock_in(home: str) -> Name:
+def lock_in(home: str) -> CollectionName:
     """Return the name of the lock collection in the database `home`."""
-    return Name(home, "lock" if home == JOURNAL.database else "hasteward_lock")
+    return CollectionName(home, "lock" if home == JOURNAL.database else "hasteward_lock")
 
 
-def is_ours(name: Name) -> bool:
+def is_ours(name: CollectionName) -> bool:
     """Return whether a collection is hasteward's: a journal, a lock, or staged or kept by a restore."""
-    return name in {journal_in(name.database), lock_in(name.database)} or bool(OURS.match(name.collection))
+    return name in {journal_in(name.database), lock_in(name.database)} or bool(
+        STAGED_OR_KEPT.match(name.collection)
+    )
 
 
-def is_live(name: Name) -> bool:
+def is_live(name: CollectionName) -> bool:
     """Return whether a collection holds user data, and belongs neither to hasteward nor to MongoDB itself."""
     is_system = name.database == "admin" and name.collection.startswith("system.")
     return not (is_system or name.database in {"", "config", "local"} or is_ours(name))
 
 
-def job_of(name: Name) -> str:
+def job_of(name: CollectionName) -> str:
     """Return the start time of the run that staged or kept a collection; "" for other collections."""
-    match = OURS.match(name.collection)
+    match = STAGED_OR_KEPT.match(name.collection)
     return match["job"] if match else ""
 
 
@@ -240,7 +244,7 @@ def databases_of(listing: Prelude) -> list[str]:
     return sorted({name.database for name in listing.names if is_live(name)})
 
 
-def read_state(context: EngineContext, client: Client, listing: Prelude | None = None) -> State:
+def read_state(context: EngineContext, client: Client, listing: Prelude | None = None) -> ServerState:
     """Read the server's collections, unless a `listing` is given, and all journals that the login sees.
 
     Each journal keeps its own order. Start times only decide how several journals are interleaved.
@@ -250,10 +254,12 @@ def read_state(context: EngineContext, client: Client, listing: Prelude | None =
     journals = [_read_journal(context, client, name) for name in names]
     records = list(heapq.merge(*journals, key=lambda record: record.job))
     copied = tuple(record for record in records if not record.is_at_home)
-    return State(listing, tuple(record for record in records if record.is_at_home), copied, context.share)
+    return ServerState(
+        listing, tuple(record for record in records if record.is_at_home), copied, context.share
+    )
 
 
-def _read_journal(context: EngineContext, client: Client, name: Name) -> list[Record]:
+def _read_journal(context: EngineContext, client: Client, name: CollectionName) -> list[JournalRecord]:
     """Read the journal `name`. A malformed journal in a user's database counts as empty."""
     try:
         return [_parse_record(row, name.database) for row in client.documents(context, name)]
@@ -263,15 +269,15 @@ def _read_journal(context: EngineContext, client: Client, name: Name) -> list[Re
         return []  # what an application has written there must not stop the backup of the server
 
 
-def _parse_record(row: Mapping[str, Any], home: str) -> Record:
+def _parse_record(row: Mapping[str, Any], home: str) -> JournalRecord:
     """Parse a document of the journal in `home`. Newer fields are stored beside the JSON in ``record``."""
     fields = json.loads(row["record"])
     fields["phase"] = Phase(fields["phase"])
     later_fields = {key: row[key] for key in _LATER_FIELDS if key in row}
-    return Record(**fields, **later_fields, home=home)
+    return JournalRecord(**fields, **later_fields, home=home)
 
 
-def row_of(record: Record, number: int) -> dict[str, Any]:
+def row_of(record: JournalRecord, number: int) -> dict[str, Any]:
     """Return the journal document for a record, with `number` as its ``_id``.
 
     Newer fields go beside the JSON, because earlier releases reject unknown fields in it.
@@ -282,7 +288,7 @@ def row_of(record: Record, number: int) -> dict[str, Any]:
     return {"_id": number, "record": json.dumps(stored), **later}
 
 
-def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:
+def require_no_foreign_restore(foreign: Sequence[CollectionName], databases: Sequence[str]) -> None:
     """Raise Refused if another login's restore has staged a collection (`foreign`) in these databases."""
     for name in foreign:
         if name.database not in databases:
@@ -295,7 +301,7 @@ def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:
         )
 
 
-def refuse_unfinished(record: Record, client: Client) -> Refused:
+def unfinished_run_error(record: JournalRecord, client: Client) -> Refused:
     """Return the error for a server whose live data is partly old and partly new."""
     return Refused(
         f"run {record.run} has not finished in {client}: {', '.join(record.databases)} may be half restored",

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 import bson
 
 from hasteward import EngineContext, Refused, RunFailed, Warned, capture
-from hasteward_standalone.collect.mongo.archive import Name, Prelude, Writer
+from hasteward_standalone.collect.mongo.archive import ArchiveWriter, CollectionName, Prelude
 from hasteward_standalone.collect.mongo.client import Client, insert, oplog_archive
 from hasteward_standalone.collect.mongo.journal import lock_in
 
@@ -61,7 +61,7 @@ class _Claim:
         return {"_id": self.number, "run": self.run, "state": self.state}
 
 
-def _last_claim(context: EngineContext, client: Client, lock: Name) -> _Claim:
+def _last_claim(context: EngineContext, client: Client, lock: CollectionName) -> _Claim:
     """Return the newest claim of the lock; a released claim with number 0 if there is none."""
     claims = [_Claim(row["_id"], row["run"], row["state"]) for row in client.documents(context, lock)]
     return claims[-1] if claims else _Claim(0, "", _RELEASED)
@@ -80,7 +80,7 @@ def require_free(context: EngineContext, client: Client, listing: Prelude, *, bu
             _require_released(context, client, name)
 
 
-def _require_released(context: EngineContext, client: Client, lock: Name) -> int:
+def _require_released(context: EngineContext, client: Client, lock: CollectionName) -> int:
     """Return the number of the last claim, once it is known to be released or dead.
 
     The claim is polled every second. If it changes, its holder is alive, and Refused is raised.
@@ -101,7 +101,7 @@ def _as_printf_format(payload: bytes) -> str:
     return "".join(f"\\{byte:03o}" for byte in payload)
 
 
-def _holder_arguments(listing: Prelude, lock: Name, claim: _Claim, *, oplog: bool) -> list[str]:
+def _holder_arguments(listing: Prelude, lock: CollectionName, claim: _Claim, *, oplog: bool) -> list[str]:
     """Return the arguments of the script that holds the lock.
 
     These are the claim, two heartbeats and the release as printf formats, then the commands that insert and
@@ -112,7 +112,7 @@ def _holder_arguments(listing: Prelude, lock: Name, claim: _Claim, *, oplog: boo
     if oplog:
         update_command = ["mongorestore", "--archive", "--oplogReplay"]
         archives = (oplog_archive(listing, [insert(lock, change)]) for change in changes)
-        payloads = [b"".join(map(Writer().encode, archive)) for archive in archives]
+        payloads = [b"".join(map(ArchiveWriter().encode, archive)) for archive in archives]
     else:
         update_command = ["mongoimport", "--mode=upsert", *collection_options]
         payloads = [json.dumps(change).encode() for change in changes]

@@ -13,7 +13,15 @@ import bson
 from bson.codec_options import CodecOptions, DatetimeConversion
 from bson.raw_bson import RawBSONDocument
 
-from hasteward_standalone.collect.mongo.archive import OPLOG, Collection, Documents, End, Name, Piece, Prelude
+from hasteward_standalone.collect.mongo.archive import (
+    OPLOG,
+    Collection,
+    CollectionName,
+    Documents,
+    End,
+    Piece,
+    Prelude,
+)
 
 #: nested documents stay bytes, so that they are written back as they were
 RAW: Final[CodecOptions[Any]] = CodecOptions(
@@ -38,7 +46,7 @@ _CRC_TABLE = [_crc_of_byte(value) for value in range(256)]
 class Operation:
     """A write. `verb` is ``i``, ``u`` or ``d`` for the document with the `key`, or the name of a command."""
 
-    name: Name
+    name: CollectionName
     verb: str
     key: bytes | None
     body: Mapping[str, Any]
@@ -56,7 +64,7 @@ def _nested_entries(entry: Mapping[str, Any]) -> list[Mapping[str, Any]] | None:
 
 def _parse_operation(entry: Mapping[str, Any]) -> Operation | None:
     """Parse an oplog entry. Return None if it changes no collection."""
-    name = Name.of(entry.get("ns", ""))
+    name = CollectionName.of(entry.get("ns", ""))
     verb = entry["op"]
     body = entry.get("o", {})
     if verb in {"i", "u", "d"}:
@@ -68,7 +76,7 @@ def _parse_operation(entry: Mapping[str, Any]) -> Operation | None:
     command, collection = next(iter(body.items()))
     if not isinstance(collection, str):
         return None
-    return Operation(Name(name.database, collection), command, None, body)
+    return Operation(CollectionName(name.database, collection), command, None, body)
 
 
 def operations(entries: Iterable[Mapping[str, Any]]) -> Iterator[Operation]:
@@ -98,7 +106,7 @@ def as_pieces(entries: Iterable[Mapping[str, Any]]) -> Iterator[Piece]:
     yield End(OPLOG, int.from_bytes((crc ^ _ALL_ONES).to_bytes(8), signed=True))
 
 
-def _redirected(entry: Mapping[str, Any], operation: Operation, name: Name) -> Mapping[str, Any]:
+def _redirected(entry: Mapping[str, Any], operation: Operation, name: CollectionName) -> Mapping[str, Any]:
     """Return a copy of an oplog entry that applies its `operation` to the collection `name`."""
     if operation.key is not None:
         return {**entry, "ns": str(name)}
@@ -117,13 +125,15 @@ class Renamer:
     """
 
     def __init__(
-        self, stored: Callable[[Name], Name | None], written: Callable[[Operation], Name | None] | None
+        self,
+        stored: Callable[[CollectionName], CollectionName | None],
+        written: Callable[[Operation], CollectionName | None] | None,
     ) -> None:
         self._stored = stored
         self._written = written
         self._spool: IO[bytes] | None = None
         #: the position of the last deletion of a document; of a collection under the key None
-        self._deleted: dict[tuple[Name, bytes | None], int] = {}
+        self._deleted: dict[tuple[CollectionName, bytes | None], int] = {}
         self._positions = itertools.count()
 
     def rename_all(self, pieces: Iterable[Piece]) -> Iterator[Piece]:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from hasteward import InvalidInput, Manifest
-from hasteward_standalone.collect.mongo.archive import Documents, End, Name, Piece, Prelude
+from hasteward_standalone.collect.mongo.archive import CollectionName, Documents, End, Piece, Prelude
 from hasteward_standalone.collect.mongo.journal import databases_of, is_live, is_ours
 from hasteward_standalone.collect.mongo.oplog import Operation, Renamer
 
@@ -23,7 +23,7 @@ def saved_databases(manifest: Manifest, stored: Prelude, wanted: Sequence[str]) 
     return saved
 
 
-def matches(name: Name, pattern: str) -> bool:
+def matches(name: CollectionName, pattern: str) -> bool:
     """Return whether a shell pattern matches a user's collection, as COLLECTION or as DATABASE.COLLECTION."""
     if not is_live(name) or name.collection.startswith("system."):
         return False
@@ -36,7 +36,7 @@ class Selector:
     Collections that match `patterns` keep their definitions, but lose their documents.
     """
 
-    def __init__(self, wanted: Callable[[Name], bool], patterns: Sequence[str] = ()) -> None:
+    def __init__(self, wanted: Callable[[CollectionName], bool], patterns: Sequence[str] = ()) -> None:
         self._wanted = wanted
         self._patterns = patterns
         self._renamer = Renamer(self._stored, self._written)
@@ -51,7 +51,7 @@ class Selector:
             piece = replace(piece, crc=0)
         yield from self._renamer.rename(piece)
 
-    def empties(self, name: Name) -> bool:
+    def empties(self, name: CollectionName) -> bool:
         """Return whether the collection is saved without its documents (``--exclude-table-data``)."""
         return any(matches(name.owner, pattern) for pattern in self._patterns)
 
@@ -59,11 +59,11 @@ class Selector:
         """Remove the temporary file."""
         self._renamer.close()
 
-    def _stored(self, name: Name) -> Name | None:
+    def _stored(self, name: CollectionName) -> CollectionName | None:
         """Return `name` if the collection is selected and is not hasteward's own; None leaves it out."""
         return name if self._wanted(name.owner) and not is_ours(name) else None
 
-    def _written(self, operation: Operation) -> Name | None:
+    def _written(self, operation: Operation) -> CollectionName | None:
         """Return the collection of an oplog write, or None to leave the write out.
 
         Of an emptied collection, only commands are kept, and no writes to documents.

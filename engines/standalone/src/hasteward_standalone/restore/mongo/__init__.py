@@ -27,24 +27,30 @@ from hasteward import (
 )
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.parallel import MIB
-from hasteward_standalone.collect.mongo.archive import Kind, Name, Piece, Prelude, Reader
+from hasteward_standalone.collect.mongo.archive import (
+    ArchiveReader,
+    CollectionKind,
+    CollectionName,
+    Piece,
+    Prelude,
+)
 from hasteward_standalone.collect.mongo.client import BYPASS, Client
 from hasteward_standalone.collect.mongo.journal import (
     JOURNAL,
     OLD,
+    JournalRecord,
     Phase,
-    Record,
-    State,
+    ServerState,
     databases_of,
     is_live,
-    refuse_unfinished,
-    require_none,
+    require_no_foreign_restore,
+    unfinished_run_error,
 )
 from hasteward_standalone.collect.mongo.oplog import Renamer
-from hasteward_standalone.collect.mongo.rights import Rights
+from hasteward_standalone.collect.mongo.privileges import MongoPrivileges
 from hasteward_standalone.collect.mongo.selection import saved_databases
 from hasteward_standalone.restore.mongo.kept_use import record_digests
-from hasteward_standalone.restore.mongo.limits import Scope, scope_of
+from hasteward_standalone.restore.mongo.limits import RestoreScope, scope_of
 from hasteward_standalone.restore.mongo.session import Session, exclusive, read_idle
 from hasteward_standalone.restore.mongo.staging import Staging
 from hasteward_standalone.restore.mongo.swap import kept_names, require_renamable, swap, swap_notes
@@ -70,7 +76,7 @@ def restore(
     """
     state = read_idle(context, client)
     if state.half_swapped:
-        raise refuse_unfinished(state.half_swapped, client)
+        raise unfinished_run_error(state.half_swapped, client)
     pieces = _read_archive(context, source)
     stored = _take_prelude(pieces)
     saved = saved_databases(source.manifest, stored, options.databases)
@@ -80,16 +86,16 @@ def restore(
         _require_new_database(state, options.rename)
         pieces = _rename_database(itertools.chain([stored], pieces), wanted[0], options.rename)
         stored = _take_prelude(pieces)
-    rights = Rights(context, client, state.listing)
+    rights = MongoPrivileges(context, client, state.listing)
     scope = scope_of(rights, source.manifest, stored, [options.rename] if options.rename else wanted, options)
     if not rights.can_rename:
-        require_none(state.foreign, scope.databases)
+        require_no_foreign_restore(state.foreign, scope.databases)
     if scope.skipped:
         renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
         pieces = renamer.rename_all(itertools.chain([stored], pieces))
         stored = _take_prelude(pieces)
     staging = Staging(stored, scope.databases, context.run.job, accounts=scope.accounts)
-    record = Record(
+    record = JournalRecord(
         context.run.id,
         context.run.job,
         Phase.LOADING,
@@ -128,7 +134,9 @@ def restore(
     return RestoreOutcome(tuple(record.databases), kept_names(record), checks)
 
 
-def _make_live(session: Session, goal: Record, *, planned: State, keep_old: bool) -> Record:
+def _make_live(
+    session: Session, goal: JournalRecord, *, planned: ServerState, keep_old: bool
+) -> JournalRecord:
     """Swap the loaded collections in, keep or drop the replaced collections, and return the final record."""
     method = "copying" if goal.copies else "renaming"
     session.context.reporter.emit(PhaseStarted("swap", f"{method} the collections"))
@@ -142,7 +150,7 @@ def _make_live(session: Session, goal: Record, *, planned: State, keep_old: bool
 
 def _read_archive(context: EngineContext, source: RestoreSource) -> Iterator[Piece]:
     """Yield the pieces of the stored archive, and report the progress. Raise Unproven if it is incomplete."""
-    reader = Reader()
+    reader = ArchiveReader()
     done = 0
     for section, chunks in source.read(["archive"]):
         for chunk in chunks:
@@ -161,7 +169,7 @@ def _take_prelude(pieces: Iterator[Piece]) -> Prelude:
     return stored
 
 
-def _require_new_database(state: State, name: str) -> None:
+def _require_new_database(state: ServerState, name: str) -> None:
     """Raise InvalidInput unless --as can create this database."""
     if not name.isprintable() or not _DATABASE.fullmatch(name.encode()) or name.lower() in _RESERVED:
         raise InvalidInput(
@@ -181,27 +189,31 @@ def _require_new_database(state: State, name: str) -> None:
 def _rename_database(pieces: Iterator[Piece], database: str, to: str) -> Iterator[Piece]:
     """Return the archive with only the user collections of `database`, moved to the database `to` (--as)."""
 
-    def move(name: Name) -> Name | None:
-        return Name(to, name.collection) if name.database == database and is_live(name) else None
+    def move(name: CollectionName) -> CollectionName | None:
+        return CollectionName(to, name.collection) if name.database == database and is_live(name) else None
 
     return Renamer(move, lambda operation: move(operation.name)).rename_all(pieces)
 
 
-def _time_series_to_drop(state: State, stored: Prelude, record: Record, *, force: bool) -> list[str]:
+def _time_series_to_drop(
+    state: ServerState, stored: Prelude, record: JournalRecord, *, force: bool
+) -> list[str]:
     """Return the live time series that must be dropped, because the snapshot needs their names.
 
     A time series cannot be renamed and kept for an undo, so this needs `force`. Refused is also raised if a
     live collection or view has the name of a time series in the snapshot.
     """
     live = {str(collection.name): collection.kind for collection in state.live(record.databases)}
-    conflicts = [name for name in record.in_place if name in live and live[name] is not Kind.TIME_SERIES]
+    conflicts = [
+        name for name in record.in_place if name in live and live[name] is not CollectionKind.TIME_SERIES
+    ]
     if conflicts:
         raise Refused(
             f"{', '.join(conflicts)}: a time series in the snapshot, and something else in the server",
             hint="rename or drop it in the server",
             code="restore.time_series",
         )
-    names = sorted(str(name) for name in stored.names if live.get(str(name)) is Kind.TIME_SERIES)
+    names = sorted(str(name) for name in stored.names if live.get(str(name)) is CollectionKind.TIME_SERIES)
     if names and not force:
         raise Refused(
             f"MongoDB cannot rename a time series, so these cannot be kept for an undo: {', '.join(names)}",
@@ -212,7 +224,11 @@ def _time_series_to_drop(state: State, stored: Prelude, record: Record, *, force
 
 
 def _plan(
-    state: State, scope: Scope, record: Record, options: RestoreOptions, dropped: Sequence[str]
+    state: ServerState,
+    scope: RestoreScope,
+    record: JournalRecord,
+    options: RestoreOptions,
+    dropped: Sequence[str],
 ) -> Plan:
     """Return the restore's steps and what it replaces, without title and notes. `dropped` are time series."""
     steps = []
@@ -238,13 +254,15 @@ def _plan(
     return Plan("", tuple(steps), tuple(gives_up), after=state.restores.last)
 
 
-def _count_replaced(state: State, record: Record) -> Counter[str]:
+def _count_replaced(state: ServerState, record: JournalRecord) -> Counter[str]:
     """Count the live collections and views that the swap replaces, by database."""
     live = state.live(record.databases)
-    return Counter(collection.name.database for collection in live if collection.kind is not Kind.TIME_SERIES)
+    return Counter(
+        collection.name.database for collection in live if collection.kind is not CollectionKind.TIME_SERIES
+    )
 
 
-def _require_planned(state: State, planned: State, record: Record) -> None:
+def _require_planned(state: ServerState, planned: ServerState, record: JournalRecord) -> None:
     """Raise Refused if the swap would replace data in a database that was empty when the plan was
     confirmed.
     """
@@ -252,7 +270,7 @@ def _require_planned(state: State, planned: State, record: Record) -> None:
         raise outdated(f"somebody has created collections in {', '.join(new)}")
 
 
-def _notes_on_limits(state: State, stored: Prelude, record: Record) -> tuple[str, ...]:
+def _notes_on_limits(state: ServerState, stored: Prelude, record: JournalRecord) -> tuple[str, ...]:
     """Return the plan's notes on MongoDB's limits: the swap, consistency, TTL indexes, time series,
     versions.
     """
@@ -275,7 +293,9 @@ def _notes_on_limits(state: State, stored: Prelude, record: Record) -> tuple[str
     return tuple(notes)
 
 
-def _notes(source: RestoreSource, scope: Scope, record: Record, skipped: set[str]) -> Iterator[str]:
+def _notes(
+    source: RestoreSource, scope: RestoreScope, record: JournalRecord, skipped: set[str]
+) -> Iterator[str]:
     """Yield the plan's notes on the space needed, the `skipped` databases, and the limits of this login."""
     twice = " twice, and room for a copy of the live collections" if record.copies else ""
     yield f"free space is not checked: the server needs {human(source.manifest.size)} and the indexes{twice}"
@@ -287,7 +307,7 @@ def _notes(source: RestoreSource, scope: Scope, record: Record, skipped: set[str
         yield f"this login cannot bypass validators: the load fails if one rejects a document of {names}"
 
 
-def _load(session: Session, scope: Scope, staging: Staging, pieces: Iterator[Piece]) -> None:
+def _load(session: Session, scope: RestoreScope, staging: Staging, pieces: Iterator[Piece]) -> None:
     """Load the archive under its staging names with mongorestore, and warn of what was left out."""
     context = session.context
     context.reporter.emit(PhaseStarted("restore", f"loading {', '.join(scope.databases)}"))
@@ -305,7 +325,7 @@ def _load(session: Session, scope: Scope, staging: Staging, pieces: Iterator[Pie
         context.reporter.emit(Warned("restore.time_series", text))
 
 
-def _swap_goal(session: Session, record: Record, staging: Staging) -> Record:
+def _swap_goal(session: Session, record: JournalRecord, staging: Staging) -> JournalRecord:
     """Return `record` with the goal of the swap: the loaded collections and views, with their live names.
 
     Raise RunFailed if somebody has dropped loaded collections or closed this run's record meanwhile.
@@ -328,7 +348,9 @@ def _swap_goal(session: Session, record: Record, staging: Staging) -> Record:
     return goal
 
 
-def _drop_replaced(session: Session, planned: State, before: State, record: Record) -> Record:
+def _drop_replaced(
+    session: Session, planned: ServerState, before: ServerState, record: JournalRecord
+) -> JournalRecord:
     """Drop the replaced collections (--no-keep-old), and return `record` with only the collections that stay.
 
     Only collections that existed in the `planned` state are dropped, because nobody has confirmed the loss
@@ -342,7 +364,9 @@ def _drop_replaced(session: Session, planned: State, before: State, record: Reco
         names = {original.name for original in originals if original.uuid in planned_uuids}
         copies = [collection for collection in collections if collection.uuid in record.outgoing]
         to_drop = {
-            copy.uuid for copy in copies if Name(copy.name.database, record.outgoing[copy.uuid]) in names
+            copy.uuid
+            for copy in copies
+            if CollectionName(copy.name.database, record.outgoing[copy.uuid]) in names
         }
     else:
         to_drop = record.outgoing.keys() & planned_uuids

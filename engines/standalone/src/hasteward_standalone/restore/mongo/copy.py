@@ -12,14 +12,14 @@ from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 
 from hasteward import RunFailed, Warned
-from hasteward_standalone.collect.mongo.archive import FUNCTIONS, Collection, Name, Piece, Prelude
-from hasteward_standalone.collect.mongo.client import BYPASS, INVALID
+from hasteward_standalone.collect.mongo.archive import FUNCTIONS, Collection, CollectionName, Piece, Prelude
+from hasteward_standalone.collect.mongo.client import BYPASS, VALIDATION_FAILED
 from hasteward_standalone.collect.mongo.journal import is_ours
 from hasteward_standalone.collect.mongo.oplog import Renamer
 from hasteward_standalone.restore.mongo.session import Session
 
 
-def copy(session: Session, source: Collection, to: Name, *, drop: bool = False) -> None:
+def copy(session: Session, source: Collection, to: CollectionName, *, drop: bool = False) -> None:
     """Copy a collection with its options and indexes. With `drop`, an existing collection `to` is dropped
     first.
 
@@ -28,14 +28,14 @@ def copy(session: Session, source: Collection, to: Name, *, drop: bool = False) 
     try:
         _copy(session, source, to, drop=drop, relaxed=False)
     except RunFailed as error:
-        if INVALID not in error.message or not (drop or is_ours(to)):
+        if VALIDATION_FAILED not in error.message or not (drop or is_ours(to)):
             raise
         _copy(session, source, to, drop=True, relaxed=True)
         text = f"{source.name} has documents that its validator rejects, so {to} has validationLevel off"
         session.context.reporter.emit(Warned("restore.validator", text))
 
 
-def _copy(session: Session, source: Collection, to: Name, *, drop: bool, relaxed: bool) -> None:
+def _copy(session: Session, source: Collection, to: CollectionName, *, drop: bool, relaxed: bool) -> None:
     """Pipe a dump of `source` into the collection `to`. With `relaxed`, the copy's validator is switched off.
 
     Raise RunFailed if `source` is no longer the same collection.
@@ -59,7 +59,7 @@ def _copy(session: Session, source: Collection, to: Name, *, drop: bool, relaxed
         session.client.load(session.context, renamed, *options, what=f"copying {source.name}")
 
 
-def _read(session: Session, name: Name) -> Generator[Piece, None, None]:
+def _read(session: Session, name: CollectionName) -> Generator[Piece, None, None]:
     """Yield the pieces of a dump of one collection.
 
     A dump pushes its pieces and a load pulls them, so the dump runs in a thread.

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from hasteward import Manifest, Refused, RestoreOptions
-from hasteward_standalone.collect.mongo.archive import ACCOUNTS, Kind, Name, Prelude
+from hasteward_standalone.collect.mongo.archive import ACCOUNTS, CollectionKind, CollectionName, Prelude
 from hasteward_standalone.collect.mongo.journal import JOURNAL
-from hasteward_standalone.collect.mongo.rights import GRANT, Rights
+from hasteward_standalone.collect.mongo.privileges import GRANT, MongoPrivileges
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class RestoreScope:
     """What a restore brings back, given the privileges of its login."""
 
     databases: Sequence[str]
@@ -23,25 +23,29 @@ class Scope:
     #: whether the login can bypass document validation
     bypass: bool = True
     #: the collections whose validators cannot be bypassed
-    validated: Sequence[Name] = ()
+    validated: Sequence[CollectionName] = ()
     #: whether these validators are restored switched off, instead of applying during the load
     relaxed: bool = False
     #: the time series that are not restored
-    skipped: Sequence[Name] = ()
+    skipped: Sequence[CollectionName] = ()
     #: a description of everything that is not restored, including `skipped`
     left_out: Sequence[str] = ()
 
 
 def scope_of(
-    rights: Rights, manifest: Manifest, stored: Prelude, databases: Sequence[str], options: RestoreOptions
-) -> Scope:
+    rights: MongoPrivileges,
+    manifest: Manifest,
+    stored: Prelude,
+    databases: Sequence[str],
+    options: RestoreOptions,
+) -> RestoreScope:
     """Decide what this login can restore of the selected `databases`.
 
     Raise Refused if something has to be left out and --force is not given, or if no database is writable.
     """
     accounts = not options.databases and any(collection.name in ACCOUNTS for collection in stored.collections)
     if rights.can_rename:
-        return Scope(databases, accounts, stored.has_oplog)
+        return RestoreScope(databases, accounts, stored.has_oplog)
     writable = list(filter(rights.can_write, databases))
     if not writable:
         rights.require(databases)
@@ -68,7 +72,7 @@ def scope_of(
     )
     if options.force:
         left_out += [f"the validation of {name} (its validationLevel becomes off)" for name in validated]
-    return Scope(
+    return RestoreScope(
         writable,
         accounts=False,
         oplog=False,
@@ -80,7 +84,9 @@ def scope_of(
     )
 
 
-def _time_series_to_skip(rights: Rights, stored: Prelude, databases: Sequence[str]) -> list[Name]:
+def _time_series_to_skip(
+    rights: MongoPrivileges, stored: Prelude, databases: Sequence[str]
+) -> list[CollectionName]:
     """Return the snapshot's time series that a login without applyOps leaves out.
 
     A role for a single database may not write their buckets at all. For a server-wide role this cannot be
@@ -88,5 +94,7 @@ def _time_series_to_skip(rights: Rights, stored: Prelude, databases: Sequence[st
     """
     live = set(rights.server.names)
     is_server_wide = rights.can_write(JOURNAL.database)
-    names = (collection.name for collection in stored.collections if collection.kind is Kind.TIME_SERIES)
+    names = (
+        collection.name for collection in stored.collections if collection.kind is CollectionKind.TIME_SERIES
+    )
     return [name for name in names if name.database in databases and (name in live or not is_server_wide)]

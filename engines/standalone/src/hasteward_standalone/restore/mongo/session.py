@@ -10,19 +10,26 @@ from typing import Any
 
 from hasteward import EngineContext, HastewardError, Warned, capture_each, end_orphans, outdated
 from hasteward_sql.parallel import MIB, machine_question, read_machine
-from hasteward_standalone.collect.mongo.archive import BUCKETS, Collection, End, Name, Piece, Prelude
+from hasteward_standalone.collect.mongo.archive import (
+    BUCKETS,
+    Collection,
+    CollectionName,
+    End,
+    Piece,
+    Prelude,
+)
 from hasteward_standalone.collect.mongo.client import BYPASS, Client, command, drop, insert, oplog_archive
 from hasteward_standalone.collect.mongo.journal import (
+    JournalRecord,
     Phase,
-    Record,
-    State,
+    ServerState,
     job_of,
     journal_in,
     read_state,
     row_of,
 )
 from hasteward_standalone.collect.mongo.lock import locked, require_free
-from hasteward_standalone.collect.mongo.rights import Rights
+from hasteward_standalone.collect.mongo.privileges import MongoPrivileges
 
 #: mongorestore works on four collections at once, and the server may take 200 MB for the indexes of each
 _AT_ONCE, _COLLECTION_BYTES = 4, 256 * MIB
@@ -36,7 +43,7 @@ class Session:
     `state` is the server as it was last read, plus the records that were written since.
     """
 
-    def __init__(self, context: EngineContext, client: Client, rights: Rights) -> None:
+    def __init__(self, context: EngineContext, client: Client, rights: MongoPrivileges) -> None:
         self.context = context
         self.client = client
         self.rights = rights
@@ -62,7 +69,7 @@ class Session:
         # mongorestore holds several copies of a batch, which is 1000 documents by default
         return (parallelism, "--batchSize=100")
 
-    def reread(self) -> State:
+    def reread(self) -> ServerState:
         """Read the server's state again and return it. Applications and people change it without a lock."""
         self.state = read_state(self.context, self.client)
         return self.state
@@ -74,7 +81,7 @@ class Session:
             archive = oplog_archive(self.state.listing, entries)
             self.client.load(self.context, archive, "--oplogReplay", BYPASS, what=what)
 
-    def write(self, record: Record) -> None:
+    def write(self, record: JournalRecord) -> None:
         """Append a record to its journal in the server, and to `state`."""
         name = journal_in(record.home)
         number = sum(earlier.home == record.home for earlier in (*self.state.journal, *self.state.copied))
@@ -87,7 +94,7 @@ class Session:
             self.client.import_json(self.context, name, [row_of(record, number)])
         self.state = replace(self.state, journal=(*self.state.journal, record))
 
-    def create(self, options: Mapping[Name, Mapping[str, Any]]) -> None:
+    def create(self, options: Mapping[CollectionName, Mapping[str, Any]]) -> None:
         """Create an empty collection or a view for each name in `options`, unless it exists."""
         if not options:
             return
@@ -99,7 +106,7 @@ class Session:
         pieces += [End(name, crc=0) for name in options]
         self.client.load(self.context, pieces, what="creating collections")
 
-    def drop(self, names: Iterable[Name] = (), *, given_up: Sequence[str] = ()) -> None:
+    def drop(self, names: Iterable[CollectionName] = (), *, given_up: Sequence[str] = ()) -> None:
         """Drop the staged or kept collections among `names`, and the namespaces in `given_up`.
 
         Other `names` are ignored, so that user data is dropped only if a confirmed plan has given it up.
@@ -109,7 +116,7 @@ class Session:
         if self.rights.can_rename:
             # an oplog entry drops only the view of a time series, so its documents need another
             series = sorted(self.state.time_series.intersection(to_drop))
-            to_drop += [Name(name.database, BUCKETS + name.collection) for name in series]
+            to_drop += [CollectionName(name.database, BUCKETS + name.collection) for name in series]
             self.apply(list(map(drop, to_drop)), what="dropping collections")
         elif to_drop:
             self.context.check_lease()
@@ -143,7 +150,7 @@ class Session:
                 self.context.reporter.emit(Warned("restore.time_series", text))
 
     @contextlib.contextmanager
-    def loading(self, record: Record) -> Iterator[None]:
+    def loading(self, record: JournalRecord) -> Iterator[None]:
         """Write `record` to the journal for a block that loads data, and drop that data if the block
         fails.
         """
@@ -158,7 +165,7 @@ class Session:
             raise
 
 
-def read_idle(context: EngineContext, client: Client) -> State:
+def read_idle(context: EngineContext, client: Client) -> ServerState:
     """Read the server's state for a plan. Raise Refused if an unfinished run still holds its lock.
 
     The state is read again after the lock was checked, because that run may have finished meanwhile.
@@ -172,7 +179,11 @@ def read_idle(context: EngineContext, client: Client) -> State:
 
 @contextlib.contextmanager
 def exclusive(
-    context: EngineContext, client: Client, rights: Rights, home: str, planned: State | None = None
+    context: EngineContext,
+    client: Client,
+    rights: MongoPrivileges,
+    home: str,
+    planned: ServerState | None = None,
 ) -> Iterator[Session]:
     """Take the lock in the database `home`, and yield a session.
 

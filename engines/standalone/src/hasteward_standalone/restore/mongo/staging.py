@@ -7,12 +7,18 @@ from collections.abc import Sequence
 
 from bson import json_util
 
-from hasteward_standalone.collect.mongo.archive import ACCOUNTS, BUCKETS, Kind, Name, Prelude
+from hasteward_standalone.collect.mongo.archive import (
+    ACCOUNTS,
+    BUCKETS,
+    CollectionKind,
+    CollectionName,
+    Prelude,
+)
 from hasteward_standalone.collect.mongo.journal import NEW, is_live
 from hasteward_standalone.collect.mongo.oplog import Operation
 from hasteward_standalone.restore.mongo.swap import free_name, views_of
 
-_ACCOUNTS = {*ACCOUNTS, Name("admin", "system.version")}
+_ACCOUNTS = {*ACCOUNTS, CollectionName("admin", "system.version")}
 _VIEWS = "system.views"
 
 
@@ -33,22 +39,24 @@ class Staging:
         chosen = [
             entry for entry in stored.collections if entry.name.database in databases and is_live(entry.name)
         ]
-        self._stored_views = {entry.name for entry in chosen if entry.kind is Kind.VIEW}
-        self._taken: set[Name] = set()
-        self._expected_names = {collection.name for collection in chosen if collection.kind is not Kind.VIEW}
+        self._stored_views = {entry.name for entry in chosen if entry.kind is CollectionKind.VIEW}
+        self._taken: set[CollectionName] = set()
+        self._expected_names = {
+            collection.name for collection in chosen if collection.kind is not CollectionKind.VIEW
+        }
         #: If a database is dropped during the load, mongorestore just goes on. Only these would be missing.
-        self.canaries = [Name(database, f"{self._prefix}_") for database in databases]
-        self.time_series = {entry.name for entry in chosen if entry.kind is Kind.TIME_SERIES}
+        self.canaries = [CollectionName(database, f"{self._prefix}_") for database in databases]
+        self.time_series = {entry.name for entry in chosen if entry.kind is CollectionKind.TIME_SERIES}
         self.views = views_of(chosen)
-        self.names: dict[Name, Name] = {}
-        self.left_out: set[Name] = set()
+        self.names: dict[CollectionName, CollectionName] = {}
+        self.left_out: set[CollectionName] = set()
 
     @property
-    def expected(self) -> set[Name]:
+    def expected(self) -> set[CollectionName]:
         """The names of the collections that must exist once the whole archive is loaded."""
         return {*self.canaries, *(self.names.get(name, name) for name in self._expected_names)}
 
-    def stored(self, name: Name) -> Name | None:
+    def stored(self, name: CollectionName) -> CollectionName | None:
         """Return the name under which a collection of the archive is loaded, or None to leave it out.
 
         Views are created by the swap. Accounts keep their names, and mongorestore adds the missing accounts.
@@ -57,7 +65,7 @@ class Staging:
             return name if self._accounts else None
         return None if name in self._stored_views else self._staging_name(name)
 
-    def written(self, operation: Operation) -> Name | None:
+    def written(self, operation: Operation) -> CollectionName | None:
         """Return the collection on which an oplog write is replayed, or None to leave the write out.
 
         A change to a view is applied to `views` instead. A dropped collection is no longer expected.
@@ -71,7 +79,7 @@ class Staging:
             self._change_view(operation)
         return None
 
-    def _staging_name(self, name: Name) -> Name | None:
+    def _staging_name(self, name: CollectionName) -> CollectionName | None:
         """Return a collection's staging name, choosing it on first use; None if it is not restored.
 
         A time series keeps its name. If it was created during the dump, it is added to `left_out` instead.
@@ -98,7 +106,7 @@ class Staging:
         )
         # with --as, the key still names the original database
         prefix = f"{operation.name.database}."
-        view = prefix + Name.of(definition.pop("_id", "")).collection
+        view = prefix + CollectionName.of(definition.pop("_id", "")).collection
         if operation.verb == "drop":
             self.views = {
                 name: options for name, options in self.views.items() if not name.startswith(prefix)

@@ -14,9 +14,9 @@ from typing import Any
 from bson import json_util
 
 from hasteward import HastewardError, Refused, RunFailed
-from hasteward_standalone.collect.mongo.archive import FUNCTIONS, Collection, Kind, Name
+from hasteward_standalone.collect.mongo.archive import FUNCTIONS, Collection, CollectionKind, CollectionName
 from hasteward_standalone.collect.mongo.client import command, drop
-from hasteward_standalone.collect.mongo.journal import JOURNAL, OLD, Phase, Record, State, job_of
+from hasteward_standalone.collect.mongo.journal import JOURNAL, OLD, JournalRecord, Phase, ServerState, job_of
 from hasteward_standalone.restore.mongo.copy import copy
 from hasteward_standalone.restore.mongo.session import Session
 
@@ -39,7 +39,7 @@ _RENAME_NOTE = (
 )
 
 
-def swap_notes(state: State, record: Record) -> list[str]:
+def swap_notes(state: ServerState, record: JournalRecord) -> list[str]:
     """Return the plan's notes on how the swap affects applications and other logins."""
     if not record.copies:
         return [_RENAME_NOTE]
@@ -56,17 +56,17 @@ def swap_notes(state: State, record: Record) -> list[str]:
     return notes
 
 
-def free_name(prefix: str, name: Name, taken: set[Name]) -> Name:
+def free_name(prefix: str, name: CollectionName, taken: set[CollectionName]) -> CollectionName:
     """Return an unused name ``PREFIX_COLLECTION``, shortened or numbered if necessary, and add it to
     `taken`.
     """
     max_bytes = _MAX_NAMESPACE_BYTES - len(name.database.encode()) - 1
     base = f"{prefix}_{name.collection}".encode()[:max_bytes].decode(errors="ignore").rstrip(".")
-    candidate = Name(name.database, base)
+    candidate = CollectionName(name.database, base)
     number = 1
     while candidate in taken:
         number += 1
-        candidate = Name(name.database, f"{base}_{number}")
+        candidate = CollectionName(name.database, f"{base}_{number}")
     taken.add(candidate)
     return candidate
 
@@ -74,32 +74,38 @@ def free_name(prefix: str, name: Name, taken: set[Name]) -> Name:
 def views_of(collections: Sequence[Collection]) -> dict[str, Any]:
     """Return the definitions of the views among these collections, by namespace."""
     return {
-        str(collection.name): collection.options for collection in collections if collection.kind is Kind.VIEW
+        str(collection.name): collection.options
+        for collection in collections
+        if collection.kind is CollectionKind.VIEW
     }
 
 
-def _outgoing(state: State, record: Record) -> list[Collection]:
+def _outgoing(state: ServerState, record: JournalRecord) -> list[Collection]:
     """Return the live plain collections that the swap of `record` still has to set aside."""
-    plain = (collection for collection in state.live(record.databases) if collection.kind is Kind.COLLECTION)
+    plain = (
+        collection
+        for collection in state.live(record.databases)
+        if collection.kind is CollectionKind.COLLECTION
+    )
     return [collection for collection in plain if collection.uuid not in record.incoming]
 
 
-def _pending_renames(state: State, record: Record) -> dict[Name, Name]:
+def _pending_renames(state: ServerState, record: JournalRecord) -> dict[CollectionName, CollectionName]:
     """Return the incoming collections that lack their live name yet, as {live name: current name}."""
     current_names = {}
     for collection in state.listing.collections:
         if collection.uuid in record.incoming:
-            live_name = Name(collection.name.database, record.incoming[collection.uuid])
+            live_name = CollectionName(collection.name.database, record.incoming[collection.uuid])
             current_names[live_name] = collection.name
     return {live_name: name for live_name, name in current_names.items() if live_name != name}
 
 
-def _rename_command(name: Name, to: Name) -> Entry:
+def _rename_command(name: CollectionName, to: CollectionName) -> Entry:
     """Return the oplog entry that renames a collection."""
     return command(name.database, renameCollection=str(name), to=str(to))
 
 
-def _remaining_commands(state: State, record: Record) -> Iterator[Entry]:
+def _remaining_commands(state: ServerState, record: JournalRecord) -> Iterator[Entry]:
     """Yield the oplog entries that bring the server from `state` to the goal of `record`.
 
     Each live collection is renamed aside, directly followed by its replacement. Views cannot be renamed, but
@@ -112,7 +118,7 @@ def _remaining_commands(state: State, record: Record) -> Iterator[Entry]:
     unchanged_views = {
         name for name in views if json.dumps(views[name]) == json.dumps(record.views.get(name))
     }
-    yield from (drop(Name.of(name)) for name in views if name not in unchanged_views)
+    yield from (drop(CollectionName.of(name)) for name in views if name not in unchanged_views)
     for collection in _outgoing(state, record):
         yield _rename_command(collection.name, free_name(OLD + record.job, collection.name, taken))
         if collection.name in incoming:
@@ -120,11 +126,11 @@ def _remaining_commands(state: State, record: Record) -> Iterator[Entry]:
     yield from (_rename_command(name, wanted) for wanted, name in incoming.items())
     for namespace, definition in record.views.items():
         if namespace not in unchanged_views:
-            name = Name.of(namespace)
+            name = CollectionName.of(namespace)
             yield command(name.database, create=name.collection, **json_util.loads(json.dumps(definition)))
 
 
-def bystanders(state: State, swapped: Record) -> dict[str, str]:
+def bystanders(state: ServerState, swapped: JournalRecord) -> dict[str, str]:
     """Return the live collections that others have created since a swap, as names by UUID.
 
     A collection is left out if reverting the swap needs its name.
@@ -136,9 +142,9 @@ def bystanders(state: State, swapped: Record) -> dict[str, str]:
     return {other.uuid: other.name.collection for other in others if other.name not in needed}
 
 
-def require_renamable(state: State, record: Record) -> None:
+def require_renamable(state: ServerState, record: JournalRecord) -> None:
     """Raise Refused if a time series, which cannot be renamed aside, has a name that the swap needs."""
-    if taken := state.time_series & {*_pending_renames(state, record), *map(Name.of, record.views)}:
+    if taken := state.time_series & {*_pending_renames(state, record), *map(CollectionName.of, record.views)}:
         raise Refused(
             f"{', '.join(sorted(map(str, taken)))}: a time series has taken the name of a collection or view",
             hint="drop it in the server: MongoDB cannot rename it",
@@ -146,7 +152,7 @@ def require_renamable(state: State, record: Record) -> None:
         )
 
 
-def swap(session: Session, record: Record) -> Record:
+def swap(session: Session, record: JournalRecord) -> JournalRecord:
     """Make the incoming collections and views of `record` live, and keep what they replace.
 
     Return the record with what it has replaced. `record` may belong to an interrupted run: then the
@@ -166,7 +172,7 @@ def _half_done_error(error: RunFailed) -> RunFailed:
     )
 
 
-def _swap_by_copies(session: Session, record: Record) -> Record:
+def _swap_by_copies(session: Session, record: JournalRecord) -> JournalRecord:
     """Swap without renaming: copy the live collections aside, then refill them from the incoming collections.
 
     Nothing live is touched until all of it has a copy, and no source is dropped before the end.
@@ -186,7 +192,7 @@ def _swap_by_copies(session: Session, record: Record) -> Record:
         session.drop(given_up=[*views, *map(str, outgoing - incoming.keys())])
         for name, source in incoming.items():
             copy(session, by_name[source], name, drop=name in outgoing)
-        session.create({Name.of(name): definition for name, definition in record.views.items()})
+        session.create({CollectionName.of(name): definition for name, definition in record.views.items()})
         _require_options(session.reread(), {name: by_name[source] for name, source in incoming.items()})
         record = replace(
             record, incoming=_live_names_by_uuid(session.state, {name: name for name in incoming})
@@ -198,7 +204,7 @@ def _swap_by_copies(session: Session, record: Record) -> Record:
     return record
 
 
-def _copy_aside(session: Session, record: Record) -> dict[str, str]:
+def _copy_aside(session: Session, record: JournalRecord) -> dict[str, str]:
     """Copy the live collections that `record` replaces, and return their names by the copies' UUIDs.
 
     Raise RunFailed if meanwhile a live collection has appeared, or an incoming collection has vanished.
@@ -218,7 +224,7 @@ def _copy_aside(session: Session, record: Record) -> dict[str, str]:
     return _live_names_by_uuid(state, live_names)
 
 
-def _require_options(state: State, sources: Mapping[Name, Collection]) -> None:
+def _require_options(state: ServerState, sources: Mapping[CollectionName, Collection]) -> None:
     """Raise RunFailed if a copied collection lacks an essential option of its source, such as a validator.
 
     If an application has just created the collection, mongorestore fills it, but gives it no options.
@@ -230,7 +236,7 @@ def _require_options(state: State, sources: Mapping[Name, Collection]) -> None:
                 raise _changed_by_others_error()
 
 
-def _live_names_by_uuid(state: State, names: Mapping[Name, Name]) -> dict[str, str]:
+def _live_names_by_uuid(state: ServerState, names: Mapping[CollectionName, CollectionName]) -> dict[str, str]:
     """Turn {current name: live name} into {UUID: live name}. Raise RunFailed if a collection is missing."""
     by_uuid = {
         collection.uuid: names[collection.name].collection
@@ -250,7 +256,7 @@ def _changed_by_others_error() -> RunFailed:
     )
 
 
-def _swap_by_renames(session: Session, record: Record) -> Record:
+def _swap_by_renames(session: Session, record: JournalRecord) -> JournalRecord:
     """Write the swap's goal to the journal, rename the collections, and return the record.
 
     A failed swap is rolled back, unless it continues an interrupted swap or a rename may still be running.
@@ -274,7 +280,7 @@ def _swap_by_renames(session: Session, record: Record) -> Record:
     return record
 
 
-def _rename_to_goal(session: Session, goal: Record) -> None:
+def _rename_to_goal(session: Session, goal: JournalRecord) -> None:
     """Rename collections and define views until the server matches `goal`. Raise RunFailed if it does not.
 
     A collection that the server displaced during a rename is kept with the replaced collections.
@@ -300,7 +306,7 @@ def _is_rollback_safe(error: RunFailed) -> bool:
     return error.code == "restore.changed" or bool(_SERVER_ERROR.search(error.message))
 
 
-def _roll_back(session: Session, record: Record) -> bool:
+def _roll_back(session: Session, record: JournalRecord) -> bool:
     """Make the collections and views from before a failed swap live again, and return whether that worked.
 
     A collection that was live for a moment may have been written to, so it is kept.
@@ -319,6 +325,6 @@ def _roll_back(session: Session, record: Record) -> bool:
     return True
 
 
-def kept_names(record: Record) -> tuple[str, ...]:
+def kept_names(record: JournalRecord) -> tuple[str, ...]:
     """Return the text that tells the user where the replaced collections are; empty if there are none."""
     return (f"collections {OLD}{record.job}_* in {', '.join(record.databases)}",) if record.outgoing else ()

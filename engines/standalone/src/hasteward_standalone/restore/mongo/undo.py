@@ -8,14 +8,14 @@ from hasteward import ClusterRef, EngineContext, Plan, PutBack, Refused, Reversa
 from hasteward_standalone.collect.mongo.client import Client
 from hasteward_standalone.collect.mongo.journal import (
     OLD,
+    JournalRecord,
     Phase,
-    Record,
-    State,
+    ServerState,
     is_ours,
-    refuse_unfinished,
-    require_none,
+    require_no_foreign_restore,
+    unfinished_run_error,
 )
-from hasteward_standalone.collect.mongo.rights import Rights
+from hasteward_standalone.collect.mongo.privileges import MongoPrivileges
 from hasteward_standalone.restore.mongo.kept_use import record_digests
 from hasteward_standalone.restore.mongo.session import exclusive, read_idle
 from hasteward_standalone.restore.mongo.swap import (
@@ -35,15 +35,15 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     state = read_idle(context, client)
     interrupted = state.unfinished
     if interrupted and run not in {"", interrupted.run, interrupted.undoes}:
-        raise refuse_unfinished(interrupted, client)
+        raise unfinished_run_error(interrupted, client)
     record = interrupted or _record_to_undo(state, run)
     if record is None:
         return PutBack()
     context.share.require_undoable(record.run, record.databases, record.subject, named=bool(run))
-    rights = Rights(context, client, state.listing)
+    rights = MongoPrivileges(context, client, state.listing)
     rights.require(sorted({record.home, *record.databases}))
     if not rights.can_rename:
-        require_none(state.foreign, record.databases)
+        require_no_foreign_restore(state.foreign, record.databases)
     # an undo that has changed nothing yet is given up if it can no longer be whole
     existing_uuids = state.listing.uuids
     if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - existing_uuids):
@@ -73,7 +73,9 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     return PutBack(goal.undoes, done, kept_names(goal))
 
 
-def _undo_goal(context: EngineContext, state: State, record: Record) -> tuple[Record, list[str]]:
+def _undo_goal(
+    context: EngineContext, state: ServerState, record: JournalRecord
+) -> tuple[JournalRecord, list[str]]:
     """Return the goal of the undo's swap, and notes on what will not be as before the restore.
 
     The swap reverts `record`, or finishes it if it is an interrupted undo. Kept collections that were dropped
@@ -84,7 +86,7 @@ def _undo_goal(context: EngineContext, state: State, record: Record) -> tuple[Re
     if state.unfinished and record.undoes:
         goal = record
     else:
-        goal = Record(
+        goal = JournalRecord(
             context.run.id,
             context.run.job,
             Phase.SWAPPING,
@@ -110,7 +112,7 @@ def _undo_goal(context: EngineContext, state: State, record: Record) -> tuple[Re
     return goal, [*exceptions, *(f"time series {name} stays as it is" for name in series)]
 
 
-def _record_to_undo(state: State, run: str) -> Record | None:
+def _record_to_undo(state: ServerState, run: str) -> JournalRecord | None:
     """Return the record of `run`, or of the cluster's last restore if `run` is ""; None if there is none.
 
     Raise Refused if that run has not completed a swap.
@@ -126,7 +128,7 @@ def _record_to_undo(state: State, run: str) -> Record | None:
     return done.get(run)
 
 
-def _require_undoable(state: State, undone: Record) -> None:
+def _require_undoable(state: ServerState, undone: JournalRecord) -> None:
     """Raise Refused if collections that a run replaced were dropped, or what it loaded is no longer live."""
     names = {collection.uuid: collection.name for collection in state.listing.collections}
     if missing := sorted(name for uuid, name in undone.outgoing.items() if uuid not in names):
@@ -147,7 +149,7 @@ def _require_undoable(state: State, undone: Record) -> None:
         )
 
 
-def _was_copied_back(state: State, undone: Record) -> bool:
+def _was_copied_back(state: ServerState, undone: JournalRecord) -> bool:
     """Return whether the collections that a run loaded are live again under new UUIDs.
 
     That is so if every later restore of its databases was undone, and some later run worked by copying.
@@ -164,10 +166,10 @@ def _remove_leftovers(
     context: EngineContext,
     cluster: ClusterRef,
     client: Client,
-    state: State,
-    record: Record,
+    state: ServerState,
+    record: JournalRecord,
     *,
-    rights: Rights,
+    rights: MongoPrivileges,
 ) -> PutBack:
     """Show a plan, and drop what a run was loading when it was interrupted before its swap."""
     title = f"remove what an unfinished {'undo' if record.undoes else 'restore'} of {cluster} was loading"

@@ -1,0 +1,1 @@
+"""Logins, roles, and the checks that every request has to pass."""

@@ -1,0 +1,38 @@
+"""The modules and names that have moved since a release: rows for `hasteward.register_moves`."""
+
+MOVED = {
+    "acts": "web.action_pages",
+    "api": "web.api",
+    "browsing": "web.browse_page",
+    "compare_form": "web.compare_form",
+    "contents": "sites.backup_contents",
+    "figures": "model.figures",
+    "form_lists": "web.form_lists",
+    "guard": "access.guard",
+    "local": "sites.local",
+    "logins": "access.logins",
+    "orders": "model.orders",
+    "overview": "model.overview",
+    "pages": "web.pages",
+    "plans": "sites.plans",
+    "problem": "model.problem",
+    "processes": "sites.processes",
+    "published": "sites.operator",
+    "rendering": "web.rendering",
+    "restore_form": "web.restore_form",
+    "site": "sites.base",
+    "verdict": "model.assessment",
+}
+MOVED_NAMES = {
+    "model.assessment": {"promised": "protection_by_policy"},
+    "model.figures": {"comparable": "comparable_backups"},
+    "model.overview": {"listed": "listed_backups", "parts": "name_parts", "when": "parse_time"},
+    "sites.backup_contents": {"PAGE": "PAGE_SIZE"},
+    "sites.base": {"SURVEY_PATIENCE": "SURVEY_TIMEOUT"},
+    "sites.local": {"Local": "LocalSite"},
+    "sites.operator": {"Published": "PublishedSite"},
+    "sites.plans": {"PLANS": "MAX_PLANS", "RUNS": "MAX_RUNS", "STREAMS": "MAX_STREAMS"},
+    "sites.processes": {"PATIENCE": "COMMAND_TIMEOUT"},
+    "web.browse_page": {"asked_for": "requested_contents"},
+    "web.rendering": {"see": "redirect"},
+}

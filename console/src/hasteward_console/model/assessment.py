@@ -1,0 +1,144 @@
+"""Read the assessment in an answer of ``get status``. The console judges nothing itself. No I/O."""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+
+import hasteward as hw
+from hasteward_console.model.overview import (
+    Cluster,
+    Overview,
+    Protection,
+    Reason,
+    Repository,
+    Uncovered,
+    full_name,
+    parse_time,
+)
+from hasteward_console.model.problem import Problem
+
+
+def reasons_in(status: hw.Json, common: Sequence[str]) -> list[Reason]:
+    """Return the status's reasons for attention. The `common` flags are added to their next commands."""
+    return [
+        Reason(
+            cluster=full_name(row["cluster"]) if row["cluster"] else "",
+            next=_with_common_flags(row["next"], common),
+            last_good=parse_time(row["lastGood"]),
+            repository=row["repository"],
+            about=row["about"],
+            code=row["code"],
+            summary=row["summary"],
+            message=row["message"],
+            hint=row["hint"],
+            unread=row["unread"],
+            gap=row["gap"],
+        )
+        for row in status["reasons"]
+    ]
+
+
+def uncovered_in(status: hw.Json, common: Sequence[str]) -> list[Uncovered]:
+    """Return the data that no backup covers. The `common` flags are added to the next commands."""
+    rows = status["uncovered"]
+    return [Uncovered(row["name"], row["message"], _with_common_flags(row["next"], common)) for row in rows]
+
+
+def _with_common_flags(command: str, common: Sequence[str]) -> str:
+    """Append the `common` flags to a hasteward command, unless it already names a configuration file."""
+    is_lacking = common and command.startswith("hasteward ") and "--config" not in command
+    return f"{command} {shlex.join(common)}" if is_lacking else command
+
+
+def by_cluster(reasons: Iterable[Reason]) -> Mapping[str, Sequence[Reason]]:
+    """Group the reasons by the full name of their cluster, without duplicates."""
+    grouped = defaultdict(list)
+    for reason in dict.fromkeys(reasons):
+        grouped[reason.cluster].append(reason)
+    return dict(grouped)
+
+
+def protection_by_policy(policy: hw.Json | None, reasons: Sequence[Reason]) -> Protection | None:
+    """Return a cluster's backup state by its `policy` in ``get status``; None if nothing is scheduled."""
+    backup_problem = next((reason.message for reason in reasons if not reason.of_health), "")
+    if not policy or not (policy["name"] or policy["nextRun"] or backup_problem):
+        return None
+    proven = parse_time(policy["lastBackup"] or policy["lastNativeBackup"])
+    if backup_problem:
+        state = "late"
+        why = backup_problem
+    elif proven:
+        state = "on-time"
+        why = ""
+    else:
+        state = "missing"
+        why = "no backup has been made yet"
+    verified = parse_time(policy["lastVerified"])
+    native = parse_time(policy.get("lastNativeVerified"))
+    return Protection(
+        state, why, proven, verified, due=parse_time(policy["nextRun"]), last_native_verified=native
+    )
+
+
+def overview_of(
+    time: datetime | None,
+    clusters: Iterable[Cluster],
+    reasons: Iterable[Reason],
+    *,
+    repositories: tuple[Repository, ...],
+    problems: Iterable[Problem],
+    uncovered: Iterable[Uncovered],
+) -> Overview:
+    """Build the overview, worst cluster first. Reasons that no cluster shows are listed separately."""
+    clusters = tuple(sorted(clusters, key=_worst_first))
+    shown = {reason for cluster in clusters for reason in cluster.reasons}
+    # two answers measure the free space of a repository at different moments
+    other_reasons = {
+        (reason.cluster, reason.about, reason.code, reason.repository or reason.message): reason
+        for reason in reasons
+        if reason not in shown
+    }.values()
+    problems = tuple(
+        dict.fromkeys((*problems, *(_problem(reason, repositories) for reason in other_reasons)))
+    )
+    return Overview(
+        time, clusters, repositories, problems, tuple(other_reasons), tuple(dict.fromkeys(uncovered))
+    )
+
+
+def _worst_first(cluster: Cluster) -> tuple[bool | str, ...]:
+    """Return a sort key that puts the clusters with the most urgent problems first."""
+    return (
+        not cluster.reasons,
+        all(reason.unread for reason in cluster.reasons),
+        cluster.health.state != "split-brain",
+        cluster.protection.state != "damaged",
+        not any(reason.of_health for reason in cluster.reasons),
+        cluster.retired,
+        cluster.title,
+        cluster.key,
+    )
+
+
+def _problem(reason: Reason, repositories: Iterable[Repository]) -> Problem:
+    """Convert a reason to a problem. A damaged or failed repository gets the code ``repository.STATE``."""
+    if reason.cluster:
+        subject = reason.cluster
+    elif reason.repository:
+        subject = f"repository {reason.repository}"
+    else:
+        subject = reason.summary
+    is_failed = any(
+        repository.state == "failed" and repository.name.rpartition(":")[2] == reason.repository
+        for repository in repositories
+    )
+    state = ""
+    if reason.code == "check.damaged":
+        state = "damaged"
+    elif reason.code == "repository.unread" and is_failed:
+        state = "failed"
+    code = f"repository.{state}" if state else reason.code
+    return Problem(code, f"{subject}: {reason.message}", reason.next)

@@ -1,0 +1,241 @@
+"""What pages and API need from the place where the console runs: a machine, or the operator's Kubernetes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+
+import hasteward as hw
+from hasteward_console.model.orders import FLAGGED, Order
+from hasteward_console.model.overview import Backup, Cluster, Overview
+from hasteward_console.model.problem import Problem, refused, unknown
+from hasteward_console.sites.processes import Answer, Processes, Words, flag
+
+#: seconds for reading all clusters
+SURVEY_TIMEOUT = 1800.0
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """A plan as a site has made it: its JSON, and the command that does the same. `ticket` is what that site
+    needs to carry out exactly this plan.
+    """
+
+    plan: hw.Json
+    command_line: str
+    ticket: Words
+    warnings: tuple[Problem, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """A cluster's backups, newest first, and each repository's answer (None while it is awaited)."""
+
+    backups: list[Backup]
+    answers: list[Answer | None] = field(default_factory=list)
+
+
+def status_words(inputs: hw.Inputs) -> Words:
+    """Return the arguments of ``get status`` for the console's namespace, or for all namespaces."""
+    namespace = inputs.settings.text("namespace")
+    scope = flag("namespace", namespace) if namespace else ("--all-namespaces",)
+    return ("get", "status", *scope)
+
+
+def require_reachable(cluster: Cluster) -> None:
+    """Raise Denied if only the cluster's backups are known here.
+
+    A command would look for the name in Kubernetes, and might find another cluster.
+    """
+    if not cluster.reachable:
+        message = f"only the backups of {cluster.key} are known here, not the way to it"
+        raise refused("console.unreachable", message, "add a [clusters.NAME] for it")
+
+
+class Site(ABC):
+    """Keeps the overview current. Methods that return an `Answer` never wait: None means "ask again"."""
+
+    #: the commands that this site can start as runs, and its read-only commands
+    acts: tuple[str, ...]
+    reads: tuple[str, ...]
+
+    def __init__(self, inputs: hw.Inputs, processes: Processes, *surveys: Words) -> None:
+        self._inputs = inputs
+        self.processes = processes
+        #: the commands that the overview is made from
+        self.surveys = surveys
+        self.overview = Overview()
+        #: the clusters whose page has seen another health than the overview has
+        self.outdated: set[str] = set()
+        #: whether a run has ended since the overview was read
+        self.behind = False
+        self._changed = asyncio.Event()
+
+    async def watch(self, every: float) -> None:
+        """Refresh the whole overview each `every` seconds, and in between whenever something has changed."""
+        clock = asyncio.get_running_loop().time
+        while True:
+            await self.survey(whole=True)
+            with contextlib.suppress(TimeoutError):
+                due = clock() + every
+                while True:
+                    await asyncio.wait_for(self._changed.wait(), due - clock())
+                    self._changed.clear()
+                    await self.survey(whole=bool(self.outdated))
+                    self.behind = self._changed.is_set()
+
+    def changed(self) -> None:
+        """Drop the cached answers and trigger a refresh of the overview, because a run has ended."""
+        self.processes.forget()
+        self.behind = True
+        self._changed.set()
+
+    def cluster(self, key: str) -> Cluster:
+        """Return the overview's cluster with this key, or raise Denied."""
+        for cluster in self.overview.clusters:
+            if cluster.key == key:
+                return cluster
+        raise unknown("cluster", key)
+
+    def layout(self, cluster: Cluster) -> hw.DumpLayout | None:
+        """Return the format and features of the cluster's backups, or None if they are not known.
+
+        The cluster's options are not at hand, so this looks for the engine option that gives its kind.
+        """
+        plugins = self._inputs.execution.plugins
+        with contextlib.suppress(hw.HastewardError):
+            engine = plugins.engine(cluster.engine)
+            for spec in engine.options:
+                for choice in spec.choices:
+                    options = {spec.name: choice}
+                    if plugins.kind(cluster.engine, options) == cluster.kind:
+                        return engine.layout(options)
+            return engine.layout({})
+        return None
+
+    def recovers(self, cluster: Cluster) -> list[str]:
+        """Return the cluster's targets for point-in-time recovery: "time", "before" a transaction, or
+        none.
+        """
+        layout = self.layout(cluster)
+        if not (cluster.reachable and layout and (layout.recovers_in_pods or self._is_on_a_host(cluster))):
+            return []
+        engine = self._inputs.execution.plugins.engine(cluster.engine)
+        supported = {"time": engine.supports(hw.Capability.RECOVER), "before": engine.supports("changes")}
+        return [target for target in layout.recovers if supported.get(target)]
+
+    def compares_rows(self, cluster: Cluster) -> bool:
+        """Whether ``diff --rows`` can compare the cluster's live data."""
+        layout = self.layout(cluster)
+        if not cluster.reachable or layout is None or hw.Feature.TABLE not in layout.features:
+            return False
+        return self._inputs.execution.plugins.engine(cluster.engine).supports("compare_rows")
+
+    def _is_on_a_host(self, cluster: Cluster) -> bool:
+        """Whether the cluster runs outside Kubernetes. By default, no cluster does."""
+        del cluster
+        return False
+
+    def require_repository(self, name: str) -> None:
+        """Refuse a name that is not that of a configured repository."""
+        if name and all(repository.name != name for repository in self.overview.repositories):
+            raise unknown("repository", name)
+
+    def words(self, command: str, cluster: Cluster | None = None, repository: str = "") -> Words:
+        """Return the arguments that run `command` on a cluster, a repository or both."""
+        words: Words = FLAGGED.get(command) or tuple(command.split())
+        if cluster is not None and cluster.key != cluster.full_name:
+            words += flag("cluster", cluster.key)
+        elif cluster is not None:
+            words += flag("engine", cluster.engine) + flag("namespace", cluster.namespace)
+            words += flag("cluster", cluster.name)
+        return words + (flag("backups_path", repository) if repository else ())
+
+    def command(self, order: Order) -> Words:
+        """Return the arguments that carry out an order. Its `run` or `name` is positional."""
+        words = self.words(order.command, order.cluster, order.repository)
+        for name, value in order.values.items():
+            if name in {"run", "name"}:
+                words += (value,)
+            elif value is True:
+                words += ("--" + name.replace("_", "-"),)
+            elif isinstance(value, list):
+                words += flag(name, *value)
+            elif value is not False:
+                words += flag(name, value)
+        return words
+
+    def hint(self, text: str, cluster: Cluster) -> str:
+        """Return a hint about a cluster, with each command on a line of its own, ready to be pasted."""
+        del cluster
+        return "\n".join(hw.pasteable(self._inputs.settings, text))
+
+    def peek(self, words: Words) -> Answer | None:
+        """Return a recent answer of a read-only command, or start the command and return None."""
+        task = self.processes.recent(words)
+        return task.result() if task.done() else None
+
+    async def read(self, command: str, cluster: Cluster | None, repository: str) -> Answer:
+        """Return a recent answer of a read-only command, or run the command and wait for it."""
+        if command in {"triage", "get kept"} and cluster:
+            require_reachable(cluster)
+        # other requests may wait for the same answer
+        return await asyncio.shield(self.processes.recent(self.words(command, cluster, repository)))
+
+    @abstractmethod
+    async def survey(self, *, whole: bool) -> None:
+        """Renew `overview`. Unless it is `whole`, what a run does not change may be left as it is."""
+
+    @abstractmethod
+    def triage(self, cluster: Cluster) -> Answer | None:
+        """Return the report of triage. It has neither data nor a problem if there is no report."""
+
+    @abstractmethod
+    def backups(self, cluster: Cluster) -> Listing:
+        """Return the backups of a cluster."""
+
+    def kept(self, cluster: Cluster) -> Answer | None:
+        """Return the former data that restores have kept. By default, the answer has only the command
+        line.
+        """
+        return Answer(self.processes.line(self.words("get kept", cluster)), datetime.now(UTC))
+
+    @abstractmethod
+    async def draft(self, order: Order, asked_by: str) -> Draft:
+        """Plan an act, and change no data. Raises Denied if it is refused."""
+
+    async def discard(self, draft: Draft) -> None:
+        """Remove what was created for a plan that has expired. By default, there is nothing to remove."""
+        del draft
+
+    @abstractmethod
+    async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:
+        """Start the run of a plan. It does not end with the console."""
+
+    @abstractmethod
+    async def runs(self, last: int) -> list[hw.RunRecord]:
+        """Return the last runs, newest first."""
+
+    @abstractmethod
+    def runs_command(self, run: str = "") -> str:
+        """Return the command that shows a run, or lists them."""
+
+    @abstractmethod
+    async def run(self, run: str) -> hw.RunRecord:
+        """Return the record of the run with this id, or raise Denied if there is none."""
+
+    async def cancel(self, run: hw.RunRecord, asked_by: str) -> hw.RunRecord:
+        """Ask a run that has not ended to stop. By default, that is refused."""
+        del asked_by
+        raise refused("run.not_cancellable", "the console cannot cancel this run", self.cancel_hint(run))
+
+    @abstractmethod
+    def cancel_hint(self, run: hw.RunRecord) -> str:
+        """Explain how a person stops a run that is not `cancellable`."""
+
+    @abstractmethod
+    async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
+        """Return the lines of ``--output jsonl`` from this offset on, and the offset of the next one."""

@@ -1,0 +1,88 @@
+"""The pages of an action, such as a restore: its form, its plan, and the confirmation."""
+
+from fastapi import APIRouter, Request, Response
+from pydantic import ValidationError
+
+import hasteward as hw
+from hasteward_console.model.orders import Declarations
+from hasteward_console.model.problem import Denied, denial, unknown
+from hasteward_console.sites.base import Site
+from hasteward_console.sites.plans import Plans
+from hasteward_console.web.compare_form import compare_form
+from hasteward_console.web.rendering import form_fields, page, redirect
+from hasteward_console.web.restore_form import restore_form
+
+_LIST_FIELDS = {"database", "gap"}
+
+
+def _query_fields(request: Request, *names: str) -> dict[str, str]:
+    return {name: request.query_params.get(name, "") for name in names}
+
+
+def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
+    """Return the routes of the restore and compare forms, and those that plan and confirm an action."""
+    routes = APIRouter(include_in_schema=False)
+    _add_form_routes(routes, site, declarations)
+    _add_plan_routes(routes, site, plans, declarations)
+    return routes
+
+
+def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) -> None:
+    @routes.get("/restore")
+    async def restore(
+        request: Request, source: str, snapshot: str = "", repository: str = "", entry: str = ""
+    ) -> Response:
+        fields = {"fromCluster": source, "snapshot": snapshot, "repository": repository, "entry": entry}
+        return await restore_form(request, site, declarations, fields)
+
+    @routes.get("/restore/time")
+    async def restore_to_a_time(request: Request, source: str) -> Response:
+        return await restore_form(request, site, declarations, {"fromCluster": source, "zone": "UTC"})
+
+    @routes.get("/compare")
+    async def compare(request: Request, source: str) -> Response:
+        fields = _query_fields(request, "repository", "snapshot", "database", "table")
+        return await compare_form(request, site, declarations, {"cluster": source, **fields})
+
+    @routes.get("/compare/time")
+    async def compare_with_a_time(request: Request, source: str) -> Response:
+        fields = _query_fields(request, "database", "table")
+        return await compare_form(request, site, declarations, {"cluster": source, "zone": "UTC", **fields})
+
+
+def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
+    """Add the routes that make, show and confirm a plan. A refused form is shown again with the error."""
+
+    @routes.post("/plans")
+    async def make(request: Request) -> Response:
+        fields = await form_fields(request)
+        command = fields.pop("command", "")
+        if command not in site.acts:
+            raise unknown("command", command)
+        values = {name: [text] if name in _LIST_FIELDS else text for name, text in fields.items()}
+        try:
+            validated = declarations.requests[command].model_validate(values)
+            new_plan = await plans.make(command, validated, request.state.user)
+        except (Denied, ValidationError, hw.HastewardError) as error:
+            if command == "restore" and "fromCluster" in fields:
+                return await restore_form(request, site, declarations, fields, denial(error))
+            if command == "compare" and "cluster" in fields:
+                return await compare_form(request, site, declarations, fields, denial(error))
+            raise
+        return redirect(f"/plans/{new_plan.id}")
+
+    @routes.get("/plans/{plan}")
+    async def show(request: Request, plan: str) -> Response:
+        return page(request, "plan", plan=plans.get(plan, request.state.user), problem=None, typed="")
+
+    @routes.post("/plans/{plan}")
+    async def confirm(request: Request, plan: str) -> Response:
+        pending_plan = plans.get(plan, request.state.user)
+        typed = (await form_fields(request)).get("name", "")
+        try:
+            run = await plans.confirm(plan, typed, request.state.user)
+        except Denied as denied:
+            return page(
+                request, "plan", denied.status, plan=pending_plan, problem=denied.problem, typed=typed
+            )
+        return redirect(f"/runs/{run.id}")

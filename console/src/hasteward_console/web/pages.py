@@ -1,0 +1,199 @@
+"""The pages. None of them waits for a command, except those that ask for a plan."""
+
+import re
+from http import HTTPStatus
+from typing import Annotated, Any
+
+from fastapi import APIRouter, Query, Request, Response
+
+import hasteward as hw
+from hasteward_console.access.guard import cookie_name
+from hasteward_console.access.logins import SESSION_SECONDS, Logins
+from hasteward_console.model import figures
+from hasteward_console.model.overview import Cluster
+from hasteward_console.sites.base import Site
+from hasteward_console.sites.plans import Plans
+from hasteward_console.web.action_pages import acts
+from hasteward_console.web.api import RunId
+from hasteward_console.web.rendering import form_fields, page, redirect
+
+__all__ = ["acts", "login", "views"]
+
+_CLUSTERS_PER_PAGE = 100
+_RUNS_SHOWN = 100
+#: how many recent runs are searched for the runs of one cluster
+_RUNS_SEARCHED = 300
+_MAX_MEASURED_REPOSITORIES = 8
+#: a browser would take ``//host`` and ``/\host`` for another site
+_OWN_PATH = re.compile(r"/(?![/\\])[!-~]*")
+
+
+def login(logins: Logins) -> APIRouter:
+    """Return the routes that exchange a token for a session, and end it."""
+    routes = APIRouter(include_in_schema=False)
+
+    @routes.get("/login")
+    async def form(request: Request) -> Response:
+        return page(request, "login", target="/", wrong=False)
+
+    @routes.post("/login")
+    async def log_in(request: Request) -> Response:
+        """Exchange a token for a session cookie, and redirect to the wanted page if it is one of ours."""
+        fields = await form_fields(request)
+        target = fields.get("target", "")
+        if not _OWN_PATH.fullmatch(target):
+            target = "/"
+        secret = logins.open(fields.get("token", "").strip())
+        if not secret:
+            return page(request, "login", HTTPStatus.UNAUTHORIZED, target=target, wrong=True)
+        response = redirect(target)
+        secure = request.headers.get("origin", "").startswith("https:")
+        response.set_cookie(cookie_name(request), secret, SESSION_SECONDS, secure=secure, httponly=True)
+        return response
+
+    @routes.post("/logout")
+    async def log_out(request: Request) -> Response:
+        logins.close(request.cookies.get(cookie_name(request), ""))
+        response = redirect("/login")
+        response.delete_cookie(cookie_name(request))
+        return response
+
+    return routes
+
+
+def views(site: Site, plans: Plans) -> APIRouter:
+    """Return the pages that show clusters, repositories and runs."""
+    routes = APIRouter(include_in_schema=False)
+
+    @routes.get("/")
+    async def overview(
+        request: Request, q: str = "", only: str = "", start: Annotated[int, Query(ge=0)] = 0
+    ) -> Response:
+        """List the clusters that match the search text `q`, limited to the group `only`."""
+        clusters = site.overview.clusters
+        groups = {
+            "trouble": [cluster for cluster in clusters if cluster.reasons],
+            "unverified": [cluster for cluster in clusters if cluster.unverified],
+        }
+        matching = [
+            cluster
+            for cluster in groups.get(only, clusters)
+            if q.lower() in f"{cluster.key} {cluster.full_name} {cluster.kind}".lower()
+        ]
+        commands = [site.processes.line(words) for words in site.surveys]
+        values = {
+            "q": q,
+            "only": only,
+            "start": start,
+            "step": _CLUSTERS_PER_PAGE,
+            "pending": bool(site.outdated) or any(cluster.health.state == "pending" for cluster in clusters),
+            "local": bool(site.reads),
+            "commands": commands,
+        }
+        return page(request, "overview", overview=site.overview, groups=groups, found=matching, **values)
+
+    @routes.get("/cluster")
+    async def cluster(request: Request, name: str, shown: Annotated[int, Query(ge=0)] = 10) -> Response:
+        selected = site.cluster(name)
+        return page(
+            request,
+            "cluster",
+            shown=shown,
+            **await _runs_of(site, selected),
+            **_cluster_page_values(site, selected),
+        )
+
+    @routes.get("/repositories")
+    async def repositories(request: Request, name: str = "") -> Response:
+        return _repositories_page(request, site, name)
+
+    @routes.get("/runs")
+    async def runs(request: Request) -> Response:
+        rows = [(record, _cluster_of(site, record)) for record in await site.runs(_RUNS_SHOWN)]
+        return page(request, "runs", runs=rows, command=site.runs_command())
+
+    @routes.get("/runs/{run}")
+    async def run(request: Request, run: RunId) -> Response:
+        record, lines, offset = await plans.so_far(run)
+        result = lines.pop() if lines and lines[-1]["type"] == "result" else None
+        values = {"lines": lines, "offset": offset, "result": result, "command": site.runs_command(run)}
+        values["cancel_hint"] = site.cancel_hint(record)
+        return page(request, "run", run=record, cluster=_cluster_of(site, record), hint=site.hint, **values)
+
+    @routes.post("/runs/{run}/cancel")
+    async def cancel(request: Request, run: RunId) -> Response:
+        record = await plans.cancel(run, request.state.user)
+        return redirect(f"/runs/{record.id}")
+
+    return routes
+
+
+def _repositories_page(request: Request, site: Site, name: str) -> Response:
+    """Render the repository called `name`, or all for "", and start reading their sizes and locks."""
+    repositories = [repository for repository in site.overview.repositories if name in {"", repository.name}]
+    queries = [command for command in ("stats", "get locks") if command in site.reads]
+    if len(repositories) > _MAX_MEASURED_REPOSITORIES:
+        queries = []  # each repository takes two commands, so among many the user has to choose one
+    rows = []
+    for repository in repositories:
+        answers = {}
+        if repository.backups:
+            answers = {query: site.peek(site.words(query, None, repository.name)) for query in queries}
+        rows.append((repository, answers))
+    commands = [site.processes.line(("get", "repositories"))]
+    if rows:
+        # the commands for the first repository serve as examples for all
+        first, answers = rows[0]
+        commands += [site.processes.line(site.words(query, None, first.name)) for query in answers]
+    return page(
+        request, "repositories", overview=site.overview, found=rows, commands=commands, local=bool(site.reads)
+    )
+
+
+async def _runs_of(site: Site, cluster: Cluster) -> dict[str, Any]:
+    """Return the template values for a cluster's runs. A failure to list them does not fail the page."""
+    try:
+        return {"runs": list(filter(cluster.has_run, await site.runs(_RUNS_SEARCHED))), "runs_problem": None}
+    except hw.HastewardError as error:
+        return {"runs": [], "runs_problem": error}
+
+
+def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
+    """Return the template values for a cluster's page. Commands are started, but not waited for."""
+    triage = site.triage(cluster)
+    listing = site.backups(cluster)
+    chart = figures.chart(listing.backups)
+    values = {
+        "cluster": cluster,
+        "outdated": cluster.key in site.outdated,
+        "unjudged": site.overview.time is None or site.behind,
+        "acts": site.acts,
+        "recovers": site.recovers(cluster),
+        "compares_rows": site.compares_rows(cluster),
+        "hint": site.hint,
+        "commands": {
+            command: site.processes.line(site.words(command, cluster))
+            for command in ("triage", "repair", "discard")
+        },
+        "triage": triage,
+        "lanes": figures.lanes(triage.data) if triage and triage.data else [],
+        "listing": listing,
+        "kept": site.kept(cluster) if cluster.reachable else None,
+        "local": bool(site.reads),
+        "chart": chart,
+    }
+    if chart and "diff" in site.reads and all(listing.answers):
+        older = chart.points[0].backup
+        newer = chart.points[-1].backup
+        values["growth"] = site.peek(
+            (*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8])
+        )
+    return values
+
+
+def _cluster_of(site: Site, run: hw.RunRecord) -> Cluster | None:
+    """Return the cluster that a run worked on, or None unless exactly one cluster matches."""
+    if len(run.clusters) > 1:
+        return None
+    matching = [cluster for cluster in site.overview.clusters if cluster.has_run(run)]
+    return matching[0] if len(matching) == 1 else None

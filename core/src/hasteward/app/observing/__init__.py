@@ -1,0 +1,1 @@
+"""The observers of a run: loading them, hook programs and notifications."""

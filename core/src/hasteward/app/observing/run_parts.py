@@ -1,0 +1,182 @@
+"""Split the answer of a command into the parts that observers report: its own outcome, and its findings."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from hasteward.app.observing.notifications import notice_part, reason_part, titled
+from hasteward.app.output.results import Envelope
+from hasteward.domain.run import RunPart
+from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, BackupGap
+from hasteward.scheduling.attention import DAMAGED, FULL, GAP, SPACE, Reason, attention_reasons
+from hasteward.scheduling.evidence import Damaged, Fact, FailedRun, Gaps, NearlyFull
+
+
+@dataclass(frozen=True, slots=True)
+class Assignment:
+    """The work that a command or a job was to do. `key` is the same in every run of this work.
+
+    `name` and `repository` are display names; `cluster`, `location` and `selection` identify the data.
+    `advice` formats a hint as lines, with commands that address this data. `again` is the command to suggest
+    after an error whose hint has no command. `succeeded` is the time of the last success.
+    """
+
+    key: str
+    cluster: tuple[str, str, str]
+    name: str
+    advice: Callable[[str], list[str]]
+    again: str
+    repository: str = ""
+    location: str = ""
+    selection: str = ""
+    succeeded: datetime | None = None
+    is_job: bool = False
+    #: completes a command that is about the whole repository
+    for_repository: Callable[[str], str] = str
+
+    @property
+    def subject(self) -> str:
+        """The name of the data in the title of a notification."""
+        return self.name or self.repository
+
+    def completed(self, command: str) -> str:
+        """Add the flags that address this data to a suggested command."""
+        _label, _, full_command = self.advice(command)[0].partition(": ")
+        return full_command
+
+
+def failure_job_key(key: str) -> str:
+    """Return the value of `RunPart.job` for the failure of the job `key` itself.
+
+    Unlike the job's findings, this alarm applies only while the job's history shows the failure.
+    """
+    return f"{key} failing"
+
+
+def gap_key(gap_id: str) -> str:
+    """Return the key of a gap's alarm, which is the same whichever command has found the gap."""
+    return f"gap {gap_id}"
+
+
+def damage_key(location: str) -> str:
+    """Return the key of a damaged repository's alarm, which is the same whichever command raises it."""
+    return f"damage {location}"
+
+
+def gaps_of(answer: Envelope) -> tuple[BackupGap, ...]:
+    """Return the gaps that a `backup` has stored or an `accept` has accepted; none for other commands."""
+    return tuple(getattr(answer.data, "gaps", ())) if answer.command in {"backup", "accept"} else ()
+
+
+def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
+    """Return the parts for observers: the outcome of the work itself, then its findings.
+
+    Findings are gaps, damage to the repository, a lack of space and dropped databases.
+    """
+    job = work.key if work.is_job else ""
+    topic = titled(work.subject, answer.command)
+    outcome = RunPart(work.key, topic)
+    facts = list(_findings(work, answer))
+    if not answer.success:
+        failure = _failure(work, answer)
+        facts.insert(0, failure)
+        outcome = replace(outcome, error=failure.code, text=(topic, failure.cause), kind="explained")
+    findings = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
+    for reason in attention_reasons(facts, answer.timestamp):
+        if reason.about == GAP:
+            part = reason_part(work.subject, replace(reason, next=work.completed(reason.next)))
+            findings.append(replace(part, key=gap_key(reason.item), scope=_series_scope(work), job=job))
+        elif reason.code == DAMAGED:
+            key = damage_key(work.location)
+            checking_job = job if answer.command == "check" else ""
+            findings.append(replace(_repository_part(work, reason), key=key, scope=key, job=checking_job))
+        elif reason.about == SPACE:
+            # never reported as resolved: after a small backup, the lack of a warning proves nothing
+            findings.append(_repository_part(work, reason))
+        else:
+            part = reason_part(work.subject, reason)
+            outcome = replace(part, key=work.key, job=failure_job_key(job) if job else "")
+    findings.extend(_dropped_database_notices(work, answer))
+    return [replace(outcome, topic=topic, covers=_checked_scopes(work, answer)), *findings]
+
+
+def _series_scope(work: Assignment) -> str:
+    """Return the `RunPart.scope` that identifies this work's series of backups."""
+    return f"{work.cluster} {work.location} {work.selection}"
+
+
+def _dropped_database_notices(work: Assignment, answer: Envelope) -> Iterator[RunPart]:
+    for warning in answer.warnings:
+        if warning.code == "backup.dropped":
+            notice = notice_part(
+                work.subject,
+                warning.code,
+                summary="a database was dropped",
+                text=warning.message,
+                command=work.completed("hasteward get backups"),
+            )
+            yield replace(notice, scope=_series_scope(work))
+
+
+def _checked_scopes(work: Assignment, answer: Envelope) -> tuple[str, ...]:
+    """Return the scopes that the run has fully checked: alarms there are resolved unless found again."""
+    if _lists_all_gaps(answer):
+        return (_series_scope(work),)
+    if answer.command == "check" and answer.success:
+        return (damage_key(work.location),)
+    return ()
+
+
+def _repository_part(work: Assignment, reason: Reason) -> RunPart:
+    """Build the alarm for a problem of the whole repository, not of one cluster."""
+    return reason_part(reason.repository, replace(reason, next=work.for_repository(reason.next)))
+
+
+def _lists_all_gaps(answer: Envelope) -> bool:
+    """Return whether the answer is of an ordinary backup that was compared and lists all its gaps.
+
+    Only such a backup proves that an earlier gap has closed.
+    """
+    is_saved = answer.command == "backup" and getattr(answer.data, "type", "") == "backup"
+    return is_saved and all(
+        gap.accepted or gap.code not in {NOT_COMPARED, MORE_GAPS} for gap in gaps_of(answer)
+    )
+
+
+def _failure(work: Assignment, answer: Envelope) -> FailedRun:
+    """Describe a failed run for a notification, with its cause, a hint and exactly one command to run."""
+    code = "job.failed" if work.is_job else "run.failed"
+    cause = f"it ended with exit code {answer.exit_code}"
+    lines: list[str] = []
+    if answer.errors:
+        code = answer.errors[0].code
+        cause = "; ".join(error.message for error in answer.errors)
+        lines = work.advice(answer.errors[0].hint)
+    commands = [line for line in lines if line.startswith("next: ")]
+    if len(commands) > 1:
+        lines = lines[: lines.index(commands[0])]  # the rest explains the other commands
+    hint = "\n".join(line.removeprefix("hint: ") for line in lines if line not in commands)
+    hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
+    command = commands[0].removeprefix("next: ") if commands else work.again
+    return FailedRun(
+        answer.command, work.repository, code, cause, command, answer.timestamp, work.succeeded, hint
+    )
+
+
+def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
+    """Yield the problems that the answer reveals: open gaps, and a damaged or nearly full repository."""
+    gaps = gaps_of(answer)
+    if answer.command == "backup" and any(not gap.accepted for gap in gaps):
+        yield Gaps(work.repository, gaps, "")
+    for warning in answer.warnings:
+        if warning.code == "repository.damaged":
+            yield Damaged(work.repository, warning.message, "")
+        elif warning.code == FULL:
+            # only the command in the warning says which target of a copy it is
+            text, _, remedy = warning.message.partition("; ")
+            flags = remedy.partition("hasteward prune ")[2].removesuffix("--dry-run").strip()
+            repository = f"copy of {work.repository}" if answer.command == "copy" else work.repository
+            yield NearlyFull(repository, text, flags)

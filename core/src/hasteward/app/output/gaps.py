@@ -1,0 +1,96 @@
+"""Gaps in results, and in the summary of a Kubernetes Job."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from typing import Any
+
+from hasteward.app.output.document import Result, dumps
+from hasteward.domain.snapshots.gaps import MORE_GAPS, BackupGap, truncate_text
+from hasteward.domain.units import counted
+
+#: how much of a termination message (4 KiB) the gaps may take, not counting the gap that summarizes the rest
+_MAX_GAPS_BYTES = 2000
+_MAX_TEXT_LENGTH = 300
+_MAX_SUBJECT_LENGTH = 64
+
+
+@dataclass(frozen=True, slots=True)
+class GapData(BackupGap, Result):
+    """What a backup lacks or holds inconsistently, or that its size has collapsed. It keeps its `id` from the
+    backup of the time `since` for as long as it lasts, and is open until it is `accepted`.
+
+    `lost` means that an earlier backup had the data. `lastWithout` is the id of the last backup without the
+    gap, empty if there is none. If directories were added since, `lastWithoutPaths` are those that it has.
+    `hint` says how to close it.
+    """
+
+
+def gaps_data(gaps: Iterable[BackupGap]) -> tuple[GapData, ...]:
+    """Convert gaps to their form in a JSON result."""
+    return tuple(GapData(**asdict(gap)) for gap in gaps)
+
+
+def gap_facts(gaps: Sequence[BackupGap]) -> list[dict[str, Any]]:
+    """Return the open gaps as JSON objects, short enough for the termination message of a Job.
+
+    The gaps that do not fit are summarized as one gap, whose id joins their ids with ``+``.
+    """
+    open_gaps = [_shorten_gap(gap) for gap in gaps if not gap.accepted]
+    fitting = max(
+        count for count in range(len(open_gaps) + 1) if len(dumps(open_gaps[:count])) <= _MAX_GAPS_BYTES
+    )
+    reported = open_gaps[:fitting]
+    if rest := open_gaps[fitting:]:
+        reported.append(_summarize_gaps(rest))
+    return list(json.loads(dumps(reported)))
+
+
+def _shorten_gap(gap: BackupGap) -> BackupGap:
+    """Shorten a gap for a termination message. A long hint is dropped, not truncated."""
+    return replace(
+        gap,
+        subject=truncate_text(gap.subject, _MAX_SUBJECT_LENGTH),
+        text=truncate_text(gap.text, _MAX_TEXT_LENGTH),
+        hint=gap.hint if len(gap.hint) <= _MAX_TEXT_LENGTH else "",
+        last_without=gap.last_without[:8],
+        last_without_paths=(),
+    )
+
+
+def _summarize_gaps(gaps: Sequence[BackupGap]) -> BackupGap:
+    return BackupGap(
+        id="+".join(gap.id for gap in gaps),
+        code=MORE_GAPS,
+        subject="",
+        text=f"the backup has {counted(len(gaps), 'more gap')}",
+        since=gaps[0].since,
+        lost=any(gap.lost for gap in gaps),
+    )
+
+
+def gaps_of(facts: Mapping[str, Any]) -> tuple[BackupGap, ...]:
+    """Parse the gaps that `gap_facts` wrote into the summary of a backup. Malformed rows are skipped."""
+    rows = facts.get("gaps")
+    if not isinstance(rows, list):
+        return ()
+    gaps = []
+    for row in rows:
+        with suppress(KeyError, TypeError, ValueError):
+            gap = BackupGap(
+                id=str(row["id"]),
+                code=str(row["code"]),
+                subject=str(row["subject"]),
+                text=str(row["text"]),
+                since=datetime.fromisoformat(row["since"]),
+                hint=str(row.get("hint", "")),
+                lost=bool(row.get("lost")),
+                last_without=str(row.get("lastWithout", "")),
+            )
+            time = row.get("lastWithoutTime")
+            gaps.append(replace(gap, last_without_time=datetime.fromisoformat(time) if time else None))
+    return tuple(gaps)

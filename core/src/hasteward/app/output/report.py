@@ -1,0 +1,111 @@
+"""The JSON answer and the report of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from hasteward.app.output.document import dumps
+from hasteward.app.output.event_lines import Line
+from hasteward.app.output.results import SCHEMA_VERSION, Envelope, ErrorData, Report, WarningData
+from hasteward.domain.errors import (
+    DependencyError,
+    ExitCode,
+    HastewardError,
+    Interrupted,
+    InvalidInput,
+    PermissionDenied,
+    Refused,
+    RepositoryLocked,
+    RepositoryMissing,
+    Unproven,
+    WrongPassword,
+)
+
+#: the first class that matches determines the category
+_CATEGORIES: tuple[tuple[type[HastewardError], str], ...] = (
+    (InvalidInput, "validation"),
+    (PermissionDenied, "permission"),
+    (DependencyError, "dependency"),
+    (RepositoryLocked, "transient"),
+    (RepositoryMissing, "environment"),
+    (WrongPassword, "environment"),
+    (Refused, "safety"),
+    (Unproven, "proof"),
+    (Interrupted, "interrupted"),
+)
+
+
+def category(error: HastewardError) -> str:
+    """Return the stable category of an error, for the JSON answer."""
+    if error.code == "internal":
+        return "internal"
+    if error.exit_code == ExitCode.USAGE:
+        return "user"
+    for error_class, name in _CATEGORIES:
+        if isinstance(error, error_class):
+            return name
+    return "failed"
+
+
+def as_hasteward_error(error: Exception) -> HastewardError:
+    """Convert any exception to an error with a code and an exit status."""
+    if isinstance(error, HastewardError):
+        return error
+    if isinstance(error, ModuleNotFoundError) and error.name and not error.name.startswith("hasteward"):
+        return DependencyError(
+            f"this needs the Python library {error.name.partition('.')[0]}, which is not installed",
+            hint="install hasteward and its plugins with their dependencies",
+            code="library.missing",
+        )
+    text = " ".join(str(error).split())
+    internal = HastewardError(
+        f"internal error: {type(error).__name__}: {text}".rstrip(": "),
+        hint="run it again with --verbose and report what it prints",
+        code="internal",
+    )
+    internal.__cause__ = error
+    return internal
+
+
+def error_data(error: HastewardError) -> ErrorData:
+    """Convert an error to its form in the JSON answer."""
+    return ErrorData(error.code, category(error), error.message, error.hint, error.retryable)
+
+
+def errors_of(error: HastewardError | None, data: Any) -> tuple[ErrorData, ...]:
+    """Return the error that has ended a run, or else the errors of the failed parts of its result."""
+    return (error_data(error),) if error else tuple(getattr(data, "errors_within", ()))
+
+
+def envelope(
+    *,
+    command: str,
+    run: str,
+    exit_code: ExitCode,
+    begun: datetime,
+    duration_ms: int,
+    warnings: Sequence[WarningData],
+    error: HastewardError | None,
+    data: Any,
+) -> Envelope:
+    """Build the envelope of a JSON answer."""
+    return Envelope(
+        schema_version=SCHEMA_VERSION,
+        command=command,
+        run_id=run,
+        success=exit_code == ExitCode.OK,
+        exit_code=int(exit_code),
+        timestamp=begun,
+        duration_ms=duration_ms,
+        warnings=tuple(warnings),
+        errors=errors_of(error, data),
+        data=data,
+    )
+
+
+def report(answer: Envelope, lines: Sequence[Line]) -> str:
+    """Return the run report as JSON text: the envelope, and every event."""
+    fields = {name: getattr(answer, name) for name in Envelope.__slots__}
+    return dumps(Report(**fields, events=tuple(lines)), indent=2) + "\n"

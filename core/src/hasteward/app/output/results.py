@@ -1,0 +1,117 @@
+"""The parts that all JSON answers share. The result of each operation is defined in its module.
+
+Scripts read this JSON, so fields are only ever added. The envelope contains the schema version.
+
+Sizes are in bytes, times in RFC 3339 and UTC, durations in seconds unless the name has another unit. Field
+names are printed in camelCase.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from hasteward.app.output.document import Result
+from hasteward.domain.cluster import ClusterRef
+
+SCHEMA_VERSION = "v1alpha1"
+
+
+@dataclass(frozen=True, slots=True)
+class WarningData(Result):
+    """A problem that did not stop the run. `code` is stable."""
+
+    code: str
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
+class ErrorData(Result):
+    """Why the run failed. `code` and `category` are stable, `hint` says what to do."""
+
+    code: str
+    category: str
+    message: str
+    hint: str
+    retryable: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Envelope(Result):
+    """The document of ``--output json``, and the last line of ``--output jsonl``.
+
+    `success` is ``exitCode == 0``. `data` is null if there is no answer. If a part of the work has failed,
+    there are both `errors` and `data`.
+    """
+
+    schema_version: str
+    command: str
+    run_id: str
+    success: bool
+    exit_code: int
+    timestamp: datetime
+    duration_ms: int
+    warnings: tuple[WarningData, ...]
+    errors: tuple[ErrorData, ...]
+    data: Any
+
+
+@dataclass(frozen=True, slots=True)
+class Report(Envelope):
+    """The run report: the envelope, and all events in order. Consecutive progress events are merged."""
+
+    events: tuple[Any, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class StepData(Result):
+    """A step. `reversal` is ``read-only``, ``reversible`` or ``forward-only``."""
+
+    text: str
+    reversal: str
+
+
+@dataclass(frozen=True, slots=True)
+class PlanData(Result):
+    """What the run was about to do. If `gives_up` is not empty, the plan needs ``--yes``.
+
+    `token` is the value for ``--confirm``, which confirms this plan and no other. `verb` says what the run
+    does to `gives_up`.
+    """
+
+    title: str
+    steps: tuple[StepData, ...]
+    gives_up: tuple[str, ...]
+    notes: tuple[str, ...]
+    token: str = ""
+    verb: str = "replaces"
+
+    def summarize(self) -> dict[str, Any]:
+        """Return the plan as facts for a Job's termination message, which the operator reads."""
+        return {
+            "token": self.token,
+            "title": self.title,
+            "steps": [step.text for step in self.steps],
+            "replaces": self.gives_up,
+            "notes": self.notes,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterData(Result):
+    """The cluster of a run."""
+
+    engine: str
+    namespace: str
+    name: str
+
+    @classmethod
+    def of(cls, cluster: ClusterRef) -> ClusterData:
+        """Convert a cluster reference to its form in a JSON result."""
+        return cls(cluster.engine, cluster.namespace, cluster.name)
+
+
+@dataclass(frozen=True, slots=True)
+class ServeData(Result):
+    """The operator has no result."""

@@ -1,0 +1,1 @@
+"""Small repository operations that several commands share."""

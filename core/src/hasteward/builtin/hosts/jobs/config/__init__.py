@@ -1,0 +1,1 @@
+"""Read the job tables of the configuration file, and turn them into requests."""

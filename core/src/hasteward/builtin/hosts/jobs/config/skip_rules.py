@@ -1,0 +1,53 @@
+"""Leave a job to another machine, as the standby of a cluster leaves it to the primary."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.cli.inference.clusters import cluster_inputs
+from hasteward.cli.inputs import Inputs
+from hasteward.config.tables import Table
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.config.resolve import Settings
+
+
+def reason_to_skip(clusters: Sequence[Settings | Table], run: Execution) -> str | None:
+    """Return why this machine skips a job on these clusters, or None to run it.
+
+    A job on a repository, such as a prune, is skipped only if all of its clusters are.
+    """
+    reasons = []
+    try:
+        for cluster in clusters:
+            inputs = cluster_inputs(cluster, run) if isinstance(cluster, Table) else Inputs(cluster, run)
+            reason = _ask_engine(inputs)
+            if not reason:
+                return None
+            reasons.append(reason)
+    except Exception as error:  # noqa: BLE001  in doubt the job runs, and reports its own failure
+        run.recorder.detail(f"the job is not skipped: {as_hasteward_error(error).message}")
+        return None
+    return "; ".join(reasons) or None
+
+
+def has_taken_over(cluster: Settings, run: Execution) -> bool:
+    """Return whether a cluster that was skipped is known to be this machine's, as after a promotion."""
+    try:
+        return not _ask_engine(Inputs(cluster, run))
+    except Exception as error:  # noqa: BLE001  a standby may be down between its jobs
+        run.recorder.detail(f"the job stays skipped: {as_hasteward_error(error).message}")
+        return False
+
+
+def _ask_engine(inputs: Inputs) -> str | None:
+    """Return the engine's reason why this machine should skip the cluster's jobs, or None."""
+    run = inputs.execution
+    engine = run.plugins.engine(inputs.settings.text("engine"))
+    if not engine.supports("skip_reason"):
+        return None
+    request = inputs.cluster()
+    return engine.hooks.skip_reason(context=run.context(request), cluster=request.cluster)

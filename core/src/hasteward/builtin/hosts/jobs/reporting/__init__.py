@@ -1,0 +1,1 @@
+"""What status, notifications and the alarm learn about the jobs."""

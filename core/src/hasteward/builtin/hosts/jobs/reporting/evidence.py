@@ -1,0 +1,245 @@
+"""What the jobs should have done by now, and what their history and the repositories show of it."""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from itertools import product
+
+from hasteward.builtin.fleet import rules
+from hasteward.builtin.fleet.contents import Listings, RepositoryContents
+from hasteward.builtin.hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward.builtin.hosts.jobs.state.history import JobAttempt, JobHistory
+from hasteward.cli.inference.repositories import named_repository
+from hasteward.cli.inputs import Inputs
+from hasteward.domain.backups.history import current_gaps
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
+from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.domain.snapshots.tags import selection_of
+from hasteward.ports.request import RepositoryRequest
+from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
+from hasteward.scheduling.promise import PATIENCE
+
+#: the repository shows whether any machine has done these jobs, so a skip does not count as done
+_SHOWN_BY_REPOSITORY = frozenset({"backup", "verify", "check"})
+#: how long another machine may take for a job that this one has skipped; only a backup records its duration
+_PATIENCE_WITH_PEER = timedelta(hours=12)
+
+
+@dataclass(frozen=True, slots=True)
+class JobRecord:
+    """A job with its `last` run on this machine. `repository` is the name under which it is judged."""
+
+    planned: PlannedJob
+    last: JobAttempt | None
+    repository: str
+    now: datetime
+
+    @property
+    def done(self) -> datetime | None:
+        """When the job was last done on this machine; None if never, or if its last run lies in the future.
+
+        That is the start of the last successful run, or its end if later runs have failed or were skipped.
+        """
+        last = self.last
+        if last is None or last.begun > self.now + PATIENCE:
+            return None
+        if last.skipped and self.planned.job.promise in _SHOWN_BY_REPOSITORY:
+            return last.succeeded
+        return last.succeeded if last.failures and last.error not in SAVED_WITH_GAP else last.begun
+
+    def failure(self) -> Iterator[FailedRun]:
+        """Yield the job's last run as a fact, if it has failed."""
+        job = self.planned.job
+        last = self.last
+        if last and last.failures:
+            cause = last.message or f"it has ended with exit status {last.status}"
+            again = shlex.join(["hasteward", "run", job.name, "--failed"])
+            since = last.failing_since or last.begun
+            yield FailedRun(
+                job.promise, self.repository, last.error, cause, again, since, last.succeeded, last.hint
+            )
+
+    def scheduled(self, *times: datetime | None, took: timedelta = timedelta()) -> Iterator[Scheduled]:
+        """Yield the fact that says when the job is due again; nothing if it only runs by hand.
+
+        `times` are when it is known to have been done; the latest counts. The longer it `took`, the longer it
+        may be overdue before it is late.
+        """
+        job = self.planned.job
+        last = self.last
+        if job.schedule is None:
+            return
+        done = max((time for time in times if time and time <= self.now + PATIENCE), default=None)
+        if last and last.succeeded:
+            took = max(took, last.succeeded - last.begun)  # with the jobs before it
+        patience = PATIENCE + took * rules.SLOWER
+        hint = "to see whether jobs start by themselves: hasteward timer status"
+        if last and last.skipped:
+            hint = f"this machine has skipped it, because {last.skipped}; run it on the primary's machine"
+            if job.promise != "backup":
+                patience = _PATIENCE_WITH_PEER
+        yield Scheduled(
+            job.promise,
+            self.repository,
+            done,
+            job.schedule.next(done) if done else None,
+            shlex.join(["hasteward", "run", job.name]),
+            patience,
+            hint=hint,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class _JobScope:
+    """What a job works on. Its own repository comes before the targets of a copy."""
+
+    planned: PlannedJob
+    clusters: Sequence[ClusterRef]
+    repositories: Sequence[RepositoryRequest]
+    selection: str | None
+
+
+def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
+    """Yield evidence for all configured jobs, from their history and the repositories. No database is
+    asked.
+    """
+    scopes = []
+    try:
+        file = Jobs(inputs)
+        for planned in file.planned():
+            try:
+                scopes.append(_scope(file, planned, inputs))
+            except HastewardError as error:
+                yield _cannot_run(f"job {planned.job.name}", error)
+    except HastewardError as error:
+        yield _cannot_run("the jobs", error)
+    listings.read(request for scope in scopes for request in scope.repositories)
+    survey = _JobSurvey(scopes, listings, inputs.execution.clock.now())
+    for scope in scopes:
+        yield from survey.evidence_for(scope)
+
+
+def _cannot_run(what: str, error: HastewardError) -> Evidence:
+    """Return the evidence that a configuration error keeps `what` from running."""
+    obstacle = Obstacle(
+        "configuration", error.code, f"{what} cannot run", error.message, "hasteward run --dry-run"
+    )
+    return Evidence("", (obstacle,))
+
+
+def _scope(file: Jobs, planned: PlannedJob, inputs: Inputs) -> _JobScope:
+    """Return a job's clusters, the repositories to read for it, and the selection if it makes dumps."""
+    job = planned.job
+    job_inputs = Inputs(planned.settings, inputs.execution)
+    # a disk for copies by hand is usually not connected
+    repositories = [job_inputs.repository()] if planned.repository and job.schedule else []
+    if repositories and job.command == "copy" and job_inputs.settings.text("type") != SnapshotType.DIVERGED:
+        repositories += [named_repository(job_inputs, name) for name in job_inputs.settings.items("to")]
+    is_dump = (
+        job.command == "backup" and planned.repository and job_inputs.settings.integer("instance") is None
+    )
+    selection = file.selection_of(planned) if is_dump and not planned.clusters[0].problem else None
+    return _JobScope(planned, file.refs(planned.clusters), repositories, selection)
+
+
+class _JobSurvey:
+    """Compares the jobs with the repositories. If one cannot be read, only the job's history counts."""
+
+    def __init__(self, scopes: Sequence[_JobScope], listings: Listings, now: datetime) -> None:
+        """Collect the selections that the backup jobs save, by cluster and repository location."""
+        self._listings = listings
+        self._now = now
+        self._selections: dict[tuple[ClusterRef, str], set[str]] = defaultdict(set)
+        for scope in scopes:
+            if scope.selection is not None and scope.repositories:
+                self._selections[scope.clusters[0], scope.repositories[0].location].add(scope.selection)
+
+    def evidence_for(self, scope: _JobScope) -> Iterator[Evidence]:
+        """Yield the evidence for one job: its last failure, when it was last done, and when it is due."""
+        planned = scope.planned
+        contents = next(iter(self._listings.read(scope.repositories[:1])), None)
+        name = contents.name if contents else planned.repository
+        job = JobRecord(planned, JobHistory(planned.key).last(), name, self._now)
+        command = planned.job.promise
+        subject = scope.clusters[0] if planned.job.verb.about_cluster else name
+        facts: list[Fact] = [*job.failure()]
+        if contents is None or contents.unread:
+            may_have_run = contents is not None and (job.last is None or bool(job.last.skipped))
+            facts += (
+                replace(fact, due=self._now) if may_have_run else fact for fact in job.scheduled(job.done)
+            )
+            if contents and command == "backup":
+                # it is not known that the backups of this cluster can be restored
+                facts += contents.facts(self._now)
+        elif scope.selection is not None:
+            facts += self._backup_facts(job, scope.clusters[0], scope.selection, contents)
+        elif command == "verify":
+            for series in self._series(scope.clusters[0], contents) or [()]:
+                facts += job.scheduled(job.done, *(entry.verdict.time for entry in series if entry.verdict))
+        elif command == "copy":
+            copies = list(self._copy_evidence(job, scope, contents))
+            yield from copies
+            if job.last or not copies:
+                facts += job.scheduled(job.done)
+        else:
+            facts += job.scheduled(job.done, contents.checked if command == "check" else None)
+        yield Evidence(subject, tuple(facts))
+
+    def _backup_facts(
+        self, job: JobRecord, cluster: ClusterRef, selection: str, contents: RepositoryContents
+    ) -> Iterator[Fact]:
+        """Yield when a backup job is due, and whether its series of backups is sound.
+
+        Only the repository counts, not the history: a backup that succeeded may have been removed since.
+        """
+        backups = contents.backups.get(str(cluster), ())
+        series = rules.newest_series(backups, selection, self._now)
+        name = rules.series_name(selection_of(selection))
+        if not series:
+            yield from (replace(fact, series=name if backups else "") for fact in job.scheduled())
+            return
+        newest = series[0].snapshot
+        is_only = len(self._selections[cluster, contents.location]) == 1
+        took = newest.ended - newest.made if newest.ended and newest.made else timedelta()
+        yield from (
+            replace(fact, series="" if is_only else name) for fact in job.scheduled(newest.time, took=took)
+        )
+        naming = contents.naming(cluster, job.planned.clusters[0].name)
+        yield from rules.integrity_facts(series, naming, current_gaps(series))
+
+    def _series(self, cluster: ClusterRef, contents: RepositoryContents) -> list[rules.Series]:
+        """Return the cluster's backup series that our jobs make, or without a job those of other machines."""
+        backups = contents.backups.get(str(cluster), ())
+        retired = contents.retired.get(str(cluster), {})
+        selections = sorted(self._selections[cluster, contents.location])
+        all_series = [rules.newest_series(backups, selection, self._now) for selection in selections]
+        all_series = all_series or [
+            judged.series for judged in rules.assess_backups(backups, retired, self._now, "")
+        ]
+        return [series for series in all_series if series]
+
+    def _copy_evidence(
+        self, job: JobRecord, scope: _JobScope, source: RepositoryContents
+    ) -> Iterator[Evidence]:
+        """Yield, for each target, cluster and series of a copy job, when the next copy is due.
+
+        That is the job's first scheduled time after the oldest backup that the target still waits for.
+        """
+        targets = [target for target in self._listings.read(scope.repositories[1:]) if not target.unread]
+        for target, cluster in product(targets, scope.clusters):
+            for series in self._series(cluster, source):
+                selection = series[0].snapshot.tags.selection
+                copies = rules.newest_series(target.backups.get(str(cluster), ()), selection, self._now)
+                last = copies[0].snapshot.time if copies else None
+                waiting = [entry.snapshot for entry in series if last is None or entry.snapshot.time > last]
+                since = waiting[-1].time if waiting else None
+                # without any copy, only a series that is newer than the job's last run has time
+                is_new = since and job.last and job.last.succeeded and since > job.last.succeeded
+                for fact in job.scheduled(since if last or is_new else None):
+                    yield Evidence(cluster, (replace(fact, repository=target.name, last=last),))

@@ -1,0 +1,167 @@
+"""Check this host as ``get status`` does, so that the absence of notifications means that all is well.
+
+The assessment is that of ``get status``. This module only decides which of its reasons are reported now.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from hasteward.app.execution import Execution
+from hasteward.app.observing.hook_programs import HookStage
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.builtin.hosts.alarm.folder import DEATHS, Alarm
+from hasteward.builtin.hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward.builtin.hosts.jobs.reporting.status_parts import UNREAD, StatusParts
+from hasteward.builtin.hosts.jobs.state.history import KILLED, JobHistory, next_time
+from hasteward.builtin.hosts.jobs.state.watch_state import WatchState, watch_key
+from hasteward.builtin.status.command import COMMAND as STATUS_COMMAND
+from hasteward.builtin.status.machine import LocalMachine
+from hasteward.builtin.status.reasons import ReasonData, reasons_of
+from hasteward.builtin.status.request import StatusRequest
+from hasteward.builtin.status.results import StatusData
+from hasteward.cli.inference.repositories import with_repository
+from hasteward.cli.inputs import Inputs
+from hasteward.cli.shared import BASIC
+from hasteward.config.resolve import Settings, resolve_job
+from hasteward.domain.run import RunPart
+from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
+from hasteward.ports.request import Confirmation
+from hasteward.scheduling.evidence import Evidence, Obstacle
+
+#: how long a reason waits for a job that is running or due; a first backup may take many hours
+_WAIT_FOR_JOBS = timedelta(days=1)
+_FAILED = "status.failed"
+
+
+class HostWatch:
+    """One check for a configuration `file`, which has these `jobs`. `inputs` are those of a run."""
+
+    def __init__(self, inputs: Inputs, file: Jobs, jobs: Sequence[PlannedJob]) -> None:
+        self._settings = inputs.settings
+        self._path = file.path
+        self._jobs = jobs
+        self._reload_error = file.reload_error
+        # a run of its own, whose warnings are not printed: cron would mail them every hour
+        world = replace(inputs.execution.world, loaded=inputs.execution.plugins)
+        self._run = Execution("get status", world, Confirmation())
+        self._now = self._run.begun
+        self._clean = inputs.execution.recorder.clean
+
+    def parts(self) -> list[RunPart]:
+        """Check the host. Return a part for each problem to report, and a last part that ends past alarms.
+
+        A problem that a running or due job may fix is held back for up to a day.
+        """
+        before = WatchState.load(self._path)
+        was_busy = self._is_job_running()
+        status = _read_status(self._run, self._settings)
+        is_busy = was_busy or self._is_job_running()
+        wording = StatusParts(status, self._settings, self._jobs)
+        parts = []
+        since = {}
+        # the scopes in which the lack of a part does not prove that an alarm is over
+        undecided = {self._scope(reason.repository) for reason in status.reasons if reason.code == UNREAD}
+        for reason in self._reasons(status):
+            if self._is_reported_elsewhere(reason) or self._is_unmounted(reason):
+                undecided.add(self._scope(reason.repository))
+                continue
+            part = replace(wording.alarm(reason), scope=self._scope(reason.repository))
+            since[part.key] = before.since.get(part.key, self._now)
+            # a run may be putting it right, or may have stopped a service for its backup
+            if (is_busy or self._is_about_to_run(reason)) and self._now - since[part.key] < _WAIT_FOR_JOBS:
+                undecided.add(part.scope)
+            else:
+                parts.append(part)
+        notice_scope = self._scope("(uncovered)")
+        if any(reason.unread for reason in status.reasons):
+            undecided.add(notice_scope)
+        else:
+            parts += (replace(notice, scope=notice_scope) for notice in wording.notices())
+        scopes = {*before.scopes, *(part.scope for part in parts)}
+        WatchState(self._now, since, tuple(sorted(scopes))).save(self._path)
+        if not any(reason.code == _FAILED for reason in status.reasons):
+            covers = tuple(sorted(scopes - undecided))
+            parts.append(RunPart("status", "status", kind="explained", scope=self._scope(""), covers=covers))
+        return [self._finished(part) for part in parts]
+
+    def _reasons(self, status: StatusData) -> list[ReasonData]:
+        """Return the status's reasons, corrected by what this process knows.
+
+        Something has started this process, so no timer is missing. A failed reload of the file is added.
+        """
+        reasons = [reason for reason in status.reasons if reason.code != "timer.missing"]
+        if self._reload_error:
+            summary = "changes of the file are not applied"
+            command = "hasteward run --dry-run"
+            fact = Obstacle("configuration", "config.broken", summary, self._reload_error, command)
+            reasons += reasons_of([Evidence("", (fact,))], self._now)
+        return reasons
+
+    def _scope(self, repository: str) -> str:
+        """Return the scope that groups this file's alarms about a repository, so that they can be ended."""
+        return f"{watch_key(self._path)} {repository}"
+
+    def _finished(self, part: RunPart) -> RunPart:
+        """Return the part with its job, and without the secrets that either run has read."""
+        text = tuple(self._clean(self._run.recorder.clean(line)) for line in part.text)
+        return replace(part, text=text, job=watch_key(self._path))
+
+    def _is_job_running(self) -> bool:
+        return any(JobHistory(planned.key).is_running() for planned in self._jobs)
+
+    def _is_about_to_run(self, reason: ReasonData) -> bool:
+        """Whether the reason is that something is late or missing, and a job that makes it is due."""
+        if reason.code not in {f"{reason.about}.late", f"{reason.about}.missing"}:
+            return False
+        for planned in self._jobs:
+            if planned.job.promise == reason.about:
+                due = next_time(planned.job.schedule, JobHistory(planned.key).last(), self._now)
+                if due and due <= self._now:
+                    return True
+        return False
+
+    def _is_reported_elsewhere(self, reason: ReasonData) -> bool:
+        """Whether a notification with another key has already reported the reason."""
+        if reason.code == "timer.dead" and reason.summary in DEATHS.values():
+            return True  # by the timer's alarm
+        if reason.code == KILLED:
+            alarm = Alarm.own()
+            return alarm is not None and alarm.watches(self._settings.file.path) and not alarm.why_silent()
+        if reason.code in SAVED_WITH_GAP:
+            return not reason.gap  # the job's failure was told as its gaps
+        return reason.code == "hook.refused"  # a run that a hook refuses fails as a whole
+
+    def _is_unmounted(self, reason: ReasonData) -> bool:
+        """Whether the reason is an unreadable repository that a `pre_hook` may mount only during jobs.
+
+        That needs no alarm: if the repository is really gone, its jobs fail.
+        """
+        if reason.code != UNREAD:
+            return False
+        if self._settings.items("pre_hook"):
+            return True
+        for planned in self._jobs:
+            targets = planned.settings.items("to") if planned.job.command == "copy" else ()
+            if HookStage.PRE in planned.job.programs and reason.repository in {planned.repository, *targets}:
+                return True
+        return False
+
+
+def _read_status(run: Execution, of_run: Settings) -> StatusData:
+    """Return this machine's status. Never raise: a failure to read it becomes a reason in the status."""
+    try:
+        settings = resolve_job((*STATUS_COMMAND.settings, *BASIC), {}, os.environ, of_run.file)
+        inputs = Inputs(with_repository(settings), run)
+        # that plugin logs in to servers that nobody backs up, which is done after backups only
+        machine = LocalMachine(inputs, unasked={"first_config"})
+        return StatusRequest(inputs.access).of_machine(run, machine)
+    except Exception as error:  # noqa: BLE001  the messages of the run must still be sent
+        cause = as_hasteward_error(error).message
+        fact = Obstacle("status", _FAILED, "status is unknown", cause, "hasteward get status", unread=True)
+        return StatusData((), (), run.begun, reasons=reasons_of([Evidence("", (fact,))], run.begun))
+    finally:
+        run.release()

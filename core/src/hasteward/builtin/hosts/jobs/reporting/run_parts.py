@@ -1,0 +1,130 @@
+"""What observers and messages learn of the jobs."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from hasteward.app.observing.run_parts import Assignment, failure_job_key, parts_of
+from hasteward.builtin.hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward.builtin.hosts.jobs.results import JobsData
+from hasteward.builtin.hosts.jobs.state.history import JobHistory
+from hasteward.builtin.hosts.jobs.state.watch_state import WatchState, watch_key
+from hasteward.builtin.hosts.jobs.text import JobView, key_hints
+from hasteward.cli.inference.clusters import uncovered_data
+from hasteward.cli.inputs import Inputs
+from hasteward.cli.notifications.assignment import describe_work, sends_messages
+from hasteward.config.tables import tables
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.run import RunPart
+from hasteward.scheduling.evidence import Uncovered
+
+
+def job_parts(
+    inputs: Inputs, file: Jobs, jobs: Sequence[tuple[PlannedJob, JobView]], data: JobsData
+) -> list[RunPart]:
+    """Return a run's parts for notifications: the finished jobs, their findings, and uncovered data.
+
+    Skipped jobs are left out, and so are interrupted jobs, which are still to be done.
+    """
+    parts = []
+    findings = []
+    for (planned, view), done in zip(jobs, data.jobs, strict=True):
+        if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped:
+            job_part, *job_findings = parts_of(_assignment(planned, view, inputs), done.answer)
+            parts.append(job_part)
+            findings += job_findings
+    parts += findings
+    is_whole = not data.dry_run and data.status is not ExitCode.INTERRUPTED
+    if is_whole and sends_messages(inputs.settings) and any(job.command == "backup" for job in data.jobs):
+        from hasteward.builtin.hosts.jobs.reporting.status_parts import uncovered_part
+
+        uncovered = (*_clusters_without_job(inputs, file), *uncovered_data(inputs))
+        parts += (uncovered_part(inputs.settings, fact) for fact in uncovered)
+    return parts
+
+
+def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
+    """Return what ``get status`` reports about this host, if notifications or pings are configured.
+
+    That reads the repositories, so an idle host does it only once an hour.
+    """
+    settings = inputs.settings
+    run = inputs.execution
+    has_ping = "ping_url" in settings and settings.text("ping_url")
+    if run.dry_run or not (sends_messages(settings) or has_ping):
+        return []
+    if is_idle and not WatchState.load(file.path).is_due(run.clock.now()):
+        return []
+    # late, because most starts of the timer end above
+    from hasteward.builtin.hosts.jobs.reporting.host_watch import HostWatch
+
+    try:
+        return HostWatch(inputs, file, _all_jobs(file)).parts()
+    except KeyboardInterrupt:
+        if is_idle:
+            raise
+        return []  # the run ends anyway, and still needs its `post_hook` and its message
+
+
+def remind(inputs: Inputs, file: Jobs) -> None:
+    """Let the plugins notify of open problems while no job is due.
+
+    Otherwise a monthly job could be broken for a month without a reminder.
+    """
+    if sends_messages(inputs.settings) and not inputs.execution.dry_run:
+        parts = host_parts(inputs, file, is_idle=True)
+        inputs.execution.plugins.collect("remind", inputs=inputs, standing=standing_keys(file), parts=parts)
+
+
+def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignment:
+    """Describe a job for notifications: its subject, its last success, and the command to retry it."""
+    job = view.job
+    last = JobHistory(planned.key).last()
+    about_cluster = planned.job.verb.about_cluster
+    work = Assignment(
+        job.key,
+        job.about,
+        job.cluster_name if about_cluster else "",
+        inputs.execution.recorder.advice,
+        view.complete(shlex.join(["hasteward", "run", job.name, "--failed"])),
+        succeeded=last.succeeded if last else None,
+        is_job=True,
+    )
+    work = describe_work(work, planned.settings, view.complete)
+
+    def advice_with_table_keys(hint: str) -> list[str]:
+        lines = work.advice(hint)
+        return [*lines, *key_hints(lines, view.keys)]
+
+    return replace(work, advice=advice_with_table_keys)
+
+
+def _all_jobs(file: Jobs) -> list[PlannedJob]:
+    """Return all jobs of the file, or an empty list if one is invalid: this run may not have asked for it."""
+    with suppress(HastewardError):
+        return file.planned()
+    return []
+
+
+def standing_keys(file: Jobs) -> frozenset[str]:
+    """Return the keys whose alarms stay open: scheduled jobs, their current failures, and the status check.
+
+    What a job has found holds only as long as the job is scheduled. See `RunOutcome`.
+    """
+    keys = [planned.key for planned in _all_jobs(file) if planned.job.schedule]
+    failed = (key for key in keys if JobHistory(key).has_failed())
+    return frozenset({*keys, *map(failure_job_key, failed), watch_key(file.path)})
+
+
+def _clusters_without_job(inputs: Inputs, file: Jobs) -> Iterator[Uncovered]:
+    """Yield the file's clusters that no backup job includes; nothing if it has no backup job at all."""
+    covered = {planned.cluster for planned in _all_jobs(file) if planned.job.command == "backup"}
+    if not covered:
+        return
+    for name in tables(inputs.settings.file, "clusters"):
+        if name not in covered:
+            text = f"no backup job has [clusters.{name}] among its clusters"
+            yield Uncovered(name, text, "hasteward get jobs")

@@ -1,0 +1,193 @@
+"""Choose what a run does: all jobs, those that are due, or those that have failed."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+
+from hasteward.app.execution import Execution
+from hasteward.app.state import unwritable
+from hasteward.builtin.hosts.jobs.config.skip_rules import has_taken_over
+from hasteward.builtin.hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward.builtin.hosts.jobs.reporting.alarm import alarm_of, update_alarm
+from hasteward.builtin.hosts.jobs.reporting.run_parts import host_parts, job_parts, remind, standing_keys
+from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
+from hasteward.builtin.hosts.jobs.state.former_clusters import FormerClusters
+from hasteward.builtin.hosts.jobs.state.history import KILLED, JobAttempt, JobHistory, next_time
+from hasteward.builtin.hosts.jobs.state.locks import JobLocks
+from hasteward.builtin.hosts.jobs.text import jobs_text
+from hasteward.cli.command import Work
+from hasteward.cli.inputs import Inputs
+from hasteward.config.resolve import Settings
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused
+
+#: who has asked for a run that was due
+SCHEDULE = "schedule"
+
+
+def work(inputs: Inputs) -> Work:
+    """Select the jobs for ``hasteward run`` (all, named, due or failed), and return the work.
+
+    If no job is selected, no run begins, so no hook runs and no ping is sent.
+    """
+    settings = inputs.settings
+    run = inputs.execution
+    by_schedule = settings.flag("due")
+    only = [*settings.items("only"), *inputs.words("name")]
+    run.asked_by = SCHEDULE if by_schedule else ""
+    try:
+        file = Jobs(inputs)
+        if not file.names:
+            # the run fails below, and its message also says which backups have stopped
+            run.status_parts = partial(host_parts, inputs, file, is_idle=True)
+            run.standing = partial(standing_keys, file)
+        planned = file.planned(only)
+        if by_schedule and settings.flag("failed"):
+            raise InvalidInput(
+                "--due and --failed exclude each other", hint="leave one of them out", code="setting.conflict"
+            )
+        if not only and (alarm := alarm_of(settings)):
+            update_alarm(alarm, settings, planned)
+        locks = JobLocks(run.world.host(), file.path)
+        if by_schedule:
+            planned = select_due_jobs(planned, run.begun, dry_run=run.dry_run, run=run)
+            # the hooks of this run could take away what another run works with
+            if planned and any(map(locks.is_taken, file.names)):
+                planned = []
+        elif settings.flag("failed"):
+            planned = [entry for entry in planned if JobHistory(entry.key).has_failed()]
+        if planned and not (by_schedule or run.dry_run):
+            _require_any_free(inputs, locks, planned)
+    except HastewardError:
+        _begin(inputs)  # so that the error hook and the notifications report an invalid file
+        raise
+    if by_schedule and not planned:
+        remind(inputs, file)
+    return work_on(inputs, file, planned, by_schedule=by_schedule)
+
+
+def _begin(inputs: Inputs) -> None:
+    """Begin the run, with its hooks and observers, and let the alarm know that they will report its end."""
+    inputs.execution.begin()
+    if alarm := alarm_of(inputs.settings):
+        alarm.set_observed()
+
+
+def _require_any_free(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:
+    """Raise Refused if another run has locked all these jobs.
+
+    This run's `pre_hook` is switched off first, so that it cannot disturb what the other run's hook has
+    prepared.
+    """
+    refusals = [locks.refusal(name) for name in dict.fromkeys(entry.job.name for entry in planned)]
+    if refusals[0] and all(refusals):
+        run = inputs.execution
+        given = inputs.settings
+        values = (
+            replace(value, value=()) if value.setting.name == "pre_hook" else value for value in given.all()
+        )
+        run.world = replace(run.world, settings=Settings(values, given.file))
+        raise refusals[0]
+
+
+def select_due_jobs(
+    planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False, run: Execution | None = None
+) -> list[PlannedJob]:
+    """Return the jobs that are due.
+
+    Of the jobs that were killed again, only the longest waiting runs, and last, so that it takes no other
+    job with it. With a `run` to ask the servers, a promoted member also makes up for skipped backups.
+    Raises DependencyError if the history cannot be written, because the jobs would then stay due for ever.
+    """
+    due_jobs = []
+    killed_again = []
+    for entry in planned:
+        history = JobHistory(entry.key)
+        if not dry_run:
+            history.record_death(now)
+        last = history.last()
+        time = next_time(entry.job.schedule, last, now)
+        if time is None or (time > now and not _owes_skipped_backup(entry, last, run)):
+            continue
+        folder = history.file.path().parent
+        if not os.access(folder, os.W_OK):
+            raise unwritable(folder, PermissionError(0, "Permission denied"))
+        if last and last.error == KILLED and last.failures > 1:
+            killed_again.append((last.begun, entry))
+        else:
+            due_jobs.append(entry)
+    if killed_again:
+        _begun, longest_waiting = min(killed_again, key=lambda death: death[0])
+        due_jobs.append(longest_waiting)
+    return due_jobs
+
+
+def _owes_skipped_backup(entry: PlannedJob, last: JobAttempt | None, run: Execution | None) -> bool:
+    """Whether this machine skipped the last backup, and has been promoted since.
+
+    Around a failover every member may skip a backup, so the new primary does not wait for the next one.
+    """
+    if run is None or last is None or not last.skipped:
+        return False
+    return entry.job.command == "backup" and has_taken_over(entry.settings, run)
+
+
+def _record_failed_start(planned: Sequence[PlannedJob], error: HastewardError, run: Execution) -> None:
+    """Record a run that could not begin as a failure of each job, so that they are not retried at once."""
+    code = "hook.refused" if isinstance(error, Refused) else error.code
+    for entry in planned:
+        with suppress(HastewardError):
+            JobHistory(entry.key).add(
+                entry.job.command,
+                error.exit_code,
+                code,
+                begun=run.begun,
+                ended=run.begun,
+                message=run.recorder.clean(error.message),
+                hint=run.recorder.clean(error.hint),
+            )
+
+
+def work_on(
+    inputs: Inputs,
+    file: Jobs,
+    planned: Sequence[PlannedJob],
+    *,
+    by_schedule: bool,
+    shared: Shared | None = None,
+) -> Work:
+    """Begin the run of `inputs`, unless nothing is planned, and return the work that runs the planned
+    jobs.
+    """
+    settings = inputs.settings
+    run = inputs.execution
+    run.jobs = tuple(dict.fromkeys((entry.job.name, entry.job.command) for entry in planned))
+    run.clusters = tuple(dict.fromkeys(name for entry in planned for name in file.full_names(entry)))
+    FormerClusters(file.path, dry_run=run.dry_run).remember(run.clusters)
+    try:
+        if planned:
+            _begin(inputs)
+    except KeyboardInterrupt:
+        for entry in planned:
+            JobHistory(entry.key).record_cancellation(entry.job.command, run)
+        raise
+    except HastewardError as error:
+        if not isinstance(error, Refused) and alarm_of(settings):
+            raise  # nobody was notified; stay due, or the alarm would take the next idle run for recovery
+        if by_schedule and not run.dry_run:
+            _record_failed_start(planned, error, run)
+        raise
+    views = [file.make_runnable(entry, inputs, by_schedule=by_schedule) for entry in planned]
+    run.parts_within = partial(job_parts, inputs, file, list(zip(planned, views, strict=True)))
+    run.standing = partial(standing_keys, file)
+    run.status_parts = partial(host_parts, inputs, file, is_idle=False)
+    parallel = settings.integer("parallel") or 1
+    verbose = settings.flag("verbose")
+    request = JobsRequest(
+        [view.job for view in views], file.path, parallel, verbose, shared, alarm_of(settings)
+    )
+    return Work(request, jobs_text(views, quiet=settings.flag("quiet")))

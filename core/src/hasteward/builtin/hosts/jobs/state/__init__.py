@@ -1,0 +1,1 @@
+"""What this machine stores about its jobs between runs, and their locks."""

@@ -1,0 +1,66 @@
+"""Keep a job from reaching other machines' backups when the last cluster leaves its file.
+
+In a file without clusters, a prune or a copy works on the whole repository. That is meant for a machine that
+only maintains the repository, so this machine remembers which files have had clusters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import product
+
+from hasteward.app.state import StateFile
+from hasteward.builtin.hosts.jobs.state.history import JobHistory, job_key
+from hasteward.builtin.runs.records import KEPT, RunRecord, Runs
+from hasteward.domain.errors import DependencyError, Refused
+
+
+class FormerClusters:
+    """The clusters that the jobs of the configuration file at `path` last worked on."""
+
+    def __init__(self, path: str, *, dry_run: bool) -> None:
+        self._path = path
+        self._dry_run = dry_run
+        self._state = StateFile("job-clusters", path)
+
+    def remember(self, clusters: Sequence[str]) -> None:
+        """Record the full names of a run's clusters. A run without clusters erases nothing."""
+        if clusters and not self._dry_run:
+            with suppress(DependencyError):
+                self._state.write({"clusters": clusters})
+
+    def refuse_widening(self, *, job: str, command: str, repository: str) -> None:
+        """Raise Refused for a job that has no cluster, if its file has had clusters."""
+        clusters = self._state.read().get("clusters") or self._from_run_records(repository)
+        if not clusters:
+            return
+        self.remember(clusters)
+        raise Refused(
+            f"{self._path} no longer has a cluster (it had {clusters[0]}), so the job would"
+            f" {command} the backups of all machines in the repository",
+            hint=f"remove [jobs.{job}]; or, if that is meant, add to it: all_clusters = true",
+            code="job.widened",
+        )
+
+    def _from_run_records(self, repository: str) -> tuple[str, ...]:
+        """Return the clusters of this file's last recorded run. Releases before 0.2.1 stored them only
+        there.
+        """
+        for record in Runs().list(KEPT):
+            if record.clusters and self._is_of_file(record, repository):
+                return record.clusters
+        return ()
+
+    def _is_of_file(self, record: RunRecord, repository: str) -> bool:
+        """Whether the recorded run was a run of this configuration file.
+
+        A record does not name its file, but a job's history belongs to a file and has the run's start time.
+        """
+        # a job on a whole repository has no cluster in its key
+        names = ["", *(cluster.rpartition("/")[2] for cluster in record.clusters)]
+        for job, cluster in product(record.jobs, names):
+            last = JobHistory(job_key(self._path, job, cluster, repository)).last()
+            if last and last.begun == record.begun:
+                return True
+        return False

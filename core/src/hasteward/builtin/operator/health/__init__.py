@@ -1,0 +1,1 @@
+"""Triage the managed clusters, and decide when to repair them."""

@@ -1,0 +1,1 @@
+"""Publish what the operator finds and does: annotations, Events, status and notifications."""

@@ -1,0 +1,1 @@
+"""Run tasks as Jobs or as threads, and record them as Kubernetes objects."""

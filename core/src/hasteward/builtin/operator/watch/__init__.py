@@ -1,0 +1,1 @@
+"""Cache Kubernetes objects by watching them, and collect their changes."""

@@ -1,0 +1,54 @@
+"""The guards of a restore or undo, and the extra rules if it runs for a DatabaseRestore (``--object``)."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.plan import Plan
+    from hasteward.ports.context import EngineContext
+    from hasteward.ports.request import ClusterRequest
+
+#: The messages of these errors reveal which backups other users have in the repository.
+_REVEALING = frozenset({"snapshot.none", "snapshot.other", "snapshot.unknown"})
+
+
+@contextlib.contextmanager
+def guarded_context(owner: str, run: Execution, request: ClusterRequest) -> Iterator[EngineContext]:
+    """Yield an engine context whose lease check runs the plugins' restore guards.
+
+    `owner` is the DatabaseRestore that asks for the run, as ``NAME/UID``, or "". With an owner, the plan's
+    token is bound to that object, and errors that would reveal other users' backups are replaced.
+    """
+    if owner:
+        run.plugins.require("operator", "--object")
+    guards = run.plugins.collect("restore_guard", run=run, cluster=request, owner=owner)
+
+    def check() -> None:
+        for guard in guards:
+            guard()
+
+    context = replace(run.context(request), check_lease=check)
+    if not owner:
+        yield context
+        return
+
+    def approve(plan: Plan) -> bool:
+        # The token of a deleted object must not confirm a new object with the same name.
+        about = plan.about or (plan.title,)
+        return context.approve(replace(plan, about=(owner, *about)))
+
+    try:
+        yield replace(context, approve=approve)
+    except InvalidInput as error:
+        if error.code not in _REVEALING:
+            raise
+        raise InvalidInput(
+            "the repository holds no such backup of the source", code="snapshot.none"
+        ) from None

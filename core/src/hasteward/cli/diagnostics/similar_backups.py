@@ -1,0 +1,141 @@
+"""When a command finds no backup, name similar backups and suggest the command for the closest match.
+
+Only the command line does this. What the operator reports is read by the owners of one namespace, who must
+not learn of the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from difflib import SequenceMatcher
+from functools import cache
+
+from hasteward.app.storage.snapshots import ListSnapshots
+from hasteward.cli import termination_message
+from hasteward.cli.command import Answer
+from hasteward.cli.inference.command_line import TypedCommand
+from hasteward.cli.inference.repositories import with_default_repository, with_repository
+from hasteward.cli.inference.snapshots import full_cluster_name, names_of, restore_hint, source_flags
+from hasteward.cli.inputs import Inputs
+from hasteward.cli.render.hints import indented_hint
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
+from hasteward.domain.units import some_of
+from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
+
+#: from this similarity on, an id is taken to be mistyped
+_SIMILAR = 0.75
+
+
+def describe_similar_backups(typed: TypedCommand, *, unknown_cluster: bool = False) -> tuple[str, str]:
+    """Return a phrase that says which backups the repository has instead, and a hint. Both may be "".
+
+    Nothing is revealed in a Kubernetes Job, whose readers must not learn of other namespaces.
+    """
+    run = typed.session.execution
+    if typed.environ.get(termination_message.VARIABLE) or typed.asked.given.get("object"):
+        return "", ""
+    run.reuses_secrets = True
+    with suppress(HastewardError):  # a failure here must not replace the command's own error
+        repository = Inputs(with_repository(with_default_repository(typed)), run).repository()
+        wanted = _requested_filter(typed)
+        listed = sorted(
+            run.perform(ListSnapshots(repository)), key=lambda snapshot: _distance(wanted, snapshot)
+        )
+        if listed and typed.ids:
+            return _explain_snapshot_id(typed, listed, wanted)
+        if listed and (unknown_cluster or not any(map(wanted.matches, listed))):
+            clusters = some_of(list(dict.fromkeys(map(full_cluster_name, listed))))
+            return f"has backups of {clusters}", _suggest_command(typed, listed)
+    return "", ""
+
+
+def with_similar_backups(typed: TypedCommand, answer: Answer) -> Answer:
+    """Extend the text of an empty listing with the clusters that its filter has left out."""
+    if _requested_filter(typed) == SnapshotFilter():
+        return answer
+    others, hint = describe_similar_backups(typed)
+    more = [f"The repository {others}.", *indented_hint(hint)] if others else []
+    return replace(answer, human=lambda data, paint: [*answer.human(data, paint), *more])
+
+
+def _requested_filter(typed: TypedCommand) -> SnapshotFilter:
+    """Return the filter for the backups that the command asks for; ``--from-cluster`` takes precedence."""
+    inputs = typed.session
+    engine, namespace, cluster, source = (
+        inputs.settings.text(name) if name in inputs.settings else ""
+        for name in ("engine", "namespace", "cluster", "from_cluster")
+    )
+    if source and engine:
+        other = ClusterRef.parse(source, engine)
+        return SnapshotFilter(other.engine, other.namespace, other.name)
+    return SnapshotFilter(engine.lower(), inputs.namespace if typed.needs_cluster else namespace, cluster)
+
+
+@cache
+def _similarity(typed: str, known: str) -> float:
+    return SequenceMatcher(None, typed.lower(), known).ratio()
+
+
+def _distance(wanted: SnapshotFilter, snapshot: Snapshot) -> tuple[float, ...]:
+    """Return a sort key that puts the snapshots first that are most similar to `wanted`."""
+    tags = snapshot.tags
+    return (
+        -_similarity(wanted.cluster, tags.cluster),
+        -_similarity(wanted.namespace, tags.namespace),
+        wanted.engine != tags.engine,
+        tags.type != SnapshotType.BACKUP,
+    )
+
+
+def _explain_snapshot_id(
+    typed: TypedCommand, listed: Sequence[Snapshot], wanted: SnapshotFilter
+) -> tuple[str, str]:
+    """Return a phrase and a hint for a command whose snapshot id was not accepted.
+
+    A mistyped id gets the corrected command, and an unknown id a list of snapshots. If the id exists but
+    belongs to another cluster, the hint addresses that cluster.
+    """
+    for word in typed.ids:
+        best = max(listed, key=lambda snapshot: _similarity(word, snapshot.id[: len(word)]))
+        if best.id.startswith(word):
+            continue
+        if _similarity(word, best.id[: len(word)]) < _SIMILAR:
+            names = [f"{snapshot.short_id} ({snapshot.cluster})" for snapshot in listed]
+            return f"has {some_of(names)}", ""
+        ids = tuple(best.short_id if other == word else other for other in typed.session.words("snapshot"))
+        asked = replace(typed.asked, arguments={**typed.asked.arguments, "snapshot": ids})
+        command = replace(typed, asked=asked).suggest({"snapshot": best.short_id})
+        return f"has {describe_snapshot(best)}, of {full_cluster_name(best)}", command
+    hint = "" if wanted.matches(best) else _suggest_command(typed, [best])
+    return "", hint
+
+
+def _suggest_command(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
+    """Suggest the typed command for the cluster of the closest snapshot in `nearest`.
+
+    A restore with a valid target keeps that target, and gets ``--from-cluster`` for the first backup whose
+    data fits.
+    """
+    session = typed.session
+    if not typed.needs_cluster:
+        return typed.suggest(names_of(nearest[0]) | {"dry_run": True})
+    if "from_cluster" not in session.settings:
+        return typed.suggest(source_flags(typed, nearest[0]))
+    try:
+        target = session.cluster()
+        layout = session.execution.engine(target).layout(target.options)
+    except InvalidInput:
+        return restore_hint(typed, nearest[0])
+    if target.via is None and session.without_kubernetes:
+        return restore_hint(typed, nearest[0])
+    same_selection = SnapshotFilter(type=SnapshotType.BACKUP, selection=layout.selection)
+    for snapshot in nearest:
+        if layout.reads(snapshot.tags.format) and same_selection.matches(snapshot):
+            is_own = full_cluster_name(snapshot) == str(target.cluster)
+            command = typed.suggest({"from_cluster": None if is_own else full_cluster_name(snapshot)})
+            return f"to put the data of {full_cluster_name(snapshot)} into {target.cluster}\n{command}"
+    return f"only data of the same kind, or of the same directories, goes into {target.cluster}"

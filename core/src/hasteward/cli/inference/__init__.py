@@ -1,0 +1,1 @@
+"""Infer the settings that were not typed: from tables, from Kubernetes and from snapshots."""

@@ -1,0 +1,330 @@
+"""Find a cluster by its name alone: in the configuration file, from a plugin, or in Kubernetes."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from hasteward.app.execution import Execution
+from hasteward.cli.catalog import plugin_settings
+from hasteward.cli.inputs import Inputs
+from hasteward.cli.shared import CLUSTER, CONTAINERS, ENGINE, NAME, NAMESPACE, SELECTION, VIA
+from hasteward.cli.shared.hooks import AROUND_BACKUP
+from hasteward.cli.shared.selection import MAY_SHRINK
+from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
+from hasteward.config.setting import Setting, engine_settings
+from hasteward.config.tables import Table, tables
+from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.hookspecs import ENGINE_GROUP
+from hasteward.plugins import switched_off
+
+if TYPE_CHECKING:
+    from hasteward.cli.command import Command
+    from hasteward.cli.inference.command_line import TypedCommand
+    from hasteward.cli.parsing.parser import Invocation
+    from hasteward.cli.session import Session
+    from hasteward.config.file import ConfigFile
+    from hasteward.domain.option import Value
+    from hasteward.ports.discovery import NamedCluster
+    from hasteward.scheduling.evidence import Uncovered
+
+#: the keys of a cluster's table in addition to the options of its engine
+CLUSTER_SETTINGS = {setting.name: setting for setting in CLUSTER if setting.in_file or setting is VIA}
+CLUSTER_SETTINGS |= {setting.name: setting for setting in (*SELECTION, MAY_SHRINK, *AROUND_BACKUP)}
+#: the settings that tell clusters of the same name apart
+_LOCATION_SETTINGS = ("engine", "namespace", "context", "kubeconfig", "via")
+
+
+def apply_cluster_table(asked: Invocation, session: Session, environ: Mapping[str, str]) -> None:
+    """Add the values of the table that ``--cluster`` names to the session's settings.
+
+    If there is no such table and no engine was given, the engine is discovered in Kubernetes.
+    """
+    settings = session.settings
+    flags = dict(asked.given)
+
+    def resolve_with(values: Mapping[str, Resolved]) -> Settings:
+        return resolve_job(asked.settings, values, environ, settings.file, asked.engines, flags)
+
+    clusters = cluster_tables(settings.file, session.execution)
+    if values := _table_values(settings, clusters, session.execution):
+        problem = clusters[settings.text(NAME.name)].problem
+        if problem and asked.verb.reaches_cluster:
+            raise problem
+        flags.pop(NAME.name, None)  # the flag named the table, which may give the cluster another name
+        repository = _implied_repository(settings, clusters)
+        combined = resolve_with(values | repository)
+        # the cluster's `context` and `kubeconfig` do not lead to the repository's Secret
+        session.use(Settings(combined.all(), settings.file, of_repository=resolve_with(repository)))
+    elif _needs_engine(asked.verb, session):
+        engine = Resolved(ENGINE, _discover_engine(session), Origin.TABLE, "discovery")
+        session.use(resolve_with({ENGINE.name: engine}))
+
+
+def _implied_repository(settings: Settings, clusters: Mapping[str, Table]) -> dict[str, Resolved]:
+    """Return the cluster's default repository as `backups_path`; nothing if that is set or not accepted."""
+    if "backups_path" not in settings or settings.text("backups_path"):
+        return {}
+    name = default_repository(settings, clusters)
+    if not name:
+        return {}
+    # with this origin, suggested commands name the repository; they do not name the cluster's table
+    return {"backups_path": replace(settings.resolved("backups_path"), value=name, origin=Origin.TABLE)}
+
+
+def assume_only_cluster(typed: TypedCommand) -> None:
+    """Assume ``--cluster`` if exactly one cluster is configured, unless flags describe another cluster."""
+    settings = typed.session.settings
+    run = typed.session.execution
+    clusters = list(cluster_tables(settings.file, run).values())
+    flags = (given.setting for given in settings.all() if given.origin is Origin.FLAG)
+    if len(clusters) != 1 or any(setting.engine and setting.in_file for setting in flags):
+        return
+    # an empty variable is usually a mistake, and a copy is seldom meant for the only cluster
+    if not typed.environ.keys().isdisjoint(NAME.env) or typed.asked.given.get("from_cluster"):
+        return
+    configured = cluster_inputs(clusters[0], run)
+    if not configured.via and typed.changes_data:
+        return  # Kubernetes may have clusters without a table, and one of those may be meant
+    flag = {NAME.name: clusters[0].name}
+    if not _conflicting_setting(typed.settings(flag), configured):
+        typed.assume(flag)
+
+
+def tables_of(settings: Settings, run: Execution) -> list[str]:
+    """Return the names of the tables that match the engine, namespace and cluster in `settings`."""
+    clusters = cluster_tables(settings.file, run).items()
+    return [
+        name for name, table in clusters if not _conflicting_setting(settings, cluster_inputs(table, run))
+    ]
+
+
+def has_containers(file: ConfigFile) -> bool:
+    """Return whether the setting `containers` is set, so that labelled containers count as clusters."""
+    return bool(resolve_job((CONTAINERS,), {}, os.environ, file).items(CONTAINERS.name))
+
+
+def clusters_of_plugins(file: ConfigFile, run: Execution) -> list[NamedCluster]:
+    """Return the clusters that plugins define, such as labelled containers."""
+    if has_containers(file):
+        run.plugins.require_switched_on("containers", "the setting `containers`")
+    inputs = Inputs(resolve_job(plugin_settings(run.plugins), {}, os.environ, file), run)
+    return list(chain.from_iterable(run.plugins.collect("named_clusters", inputs=inputs)))
+
+
+def cluster_tables(file: ConfigFile, run: Execution) -> dict[str, Table]:
+    """Return the named clusters of the file and of plugins. If a name is taken twice, the first wins."""
+    clusters = tables(file, "clusters")
+    for named in clusters_of_plugins(file, run):
+        table = Table(file, "clusters", named.name, named.values, named.origin, named.policy, named.problem)
+        if named.name in clusters:
+            run.warn("containers.hidden", f"{table} is not used: {clusters[named.name].origin} has its name")
+        else:
+            clusters[named.name] = _validated_table(table, engine_settings(run.plugins.options))
+    return clusters
+
+
+def _validated_table(table: Table, engines: Mapping[str, Sequence[Setting]]) -> Table:
+    """Validate a plugin's cluster table. If it is invalid, keep only its location and record the error.
+
+    A wrong label on one container must not stop the work on other containers.
+    """
+    try:
+        cluster_values(table, engines)
+    except InvalidInput as error:
+        where = {key: value for key, value in table.values.items() if key in _LOCATION_SETTINGS}
+        return replace(table, values=where, problem=table.problem or error)
+    return table
+
+
+def _needs_engine(command: Command, inputs: Inputs) -> bool:
+    """Return whether the command lacks an engine that could be discovered in a Kubernetes namespace."""
+    if not (command.about_cluster and command.needs_cluster) or inputs.settings.text(ENGINE.name):
+        return False
+    return inputs.via is None and bool(inputs.namespace) and not inputs.without_kubernetes
+
+
+def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> dict[str, Resolved]:
+    """Return the values of a cluster's table. The table's name is the default for the cluster's name."""
+    named = Resolved(NAME, table.name, Origin.TABLE, str(table), table.name)
+    engine = str(table.values.get("engine", "")).lower()
+    # without an engine here, the one at the top of the file applies; accept the options of all engines
+    owners = [name for name in engines if name.lower() == engine] or engines
+    known = dict(CLUSTER_SETTINGS)
+    for owner in owners:
+        known |= {option.name: option for option in engines[owner] if option.in_file}
+    unknown = [key for key in table.values if key.replace("-", "_").lower() not in known]
+    # unknown keys may be options of a disabled engine; only that engine's clusters are refused, later
+    is_off = engine in switched_off()
+    if unknown and engine and not is_off and engine not in map(str.lower, engines):
+        why = f"{table} has no setting {unknown[0]!r}: its engine {engine} is not installed, or is broken"
+        raise table.wrong(unknown[0], why, "hasteward engines", "config.unknown_key")
+    return {"cluster": named} | table.resolved(known, unknown if is_off else ())
+
+
+def cluster_inputs(table: Table, run: Execution) -> Inputs:
+    """Resolve a cluster's table without flags, as a job does. A nameless table means the top of the file."""
+    engines = engine_settings(run.plugins.options)
+    values = cluster_values(table, engines) if table.name else {}
+    accepted = (*CLUSTER, *SELECTION, MAY_SHRINK, *AROUND_BACKUP)
+    return Inputs(resolve_job(accepted, values, os.environ, table.file, engines), run)
+
+
+def named_clusters(inputs: Inputs) -> dict[str, Inputs | HastewardError]:
+    """Return the inputs of each configured cluster by name, or the error if its settings are invalid."""
+    clusters: dict[str, Inputs | HastewardError] = {}
+    for name, table in cluster_tables(inputs.settings.file, inputs.execution).items():
+        try:
+            configured = cluster_inputs(table, inputs.execution)
+            configured.cluster()  # validates the settings
+            clusters[name] = table.problem or configured
+        except HastewardError as error:
+            clusters[name] = error
+    return clusters
+
+
+def uncovered_data(inputs: Inputs) -> list[Uncovered]:
+    """Return the data on this machine that belongs to no configured cluster.
+
+    Only the plugin `first_config` is asked, because the other plugins would read the repositories.
+    """
+    facts: list[Uncovered] = []
+    for plugin in inputs.execution.plugins.loaded:
+        if plugin.name == "first_config":
+            for evidence in plugin.call("evidence", inputs=inputs, listings=None):
+                facts.extend(evidence.facts)
+    return facts
+
+
+def _table_values(typed: Settings, clusters: Mapping[str, Table], run: Execution) -> dict[str, Resolved]:
+    """Return the values of the table that ``--cluster`` names.
+
+    The result is empty if there is no such table, or (with a warning) if another cluster of the same name may
+    be meant.
+    """
+    table = clusters.get(typed.text(NAME.name))
+    if table is None:
+        return {}
+    configured = cluster_inputs(table, run)
+    conflict = _conflicting_setting(typed, configured)
+    why = f"{conflict.place} differs" if conflict else _describe_ambiguity(typed, configured)
+    if why:
+        run.warn("config.table_ignored", f"{table.origin} is not used: {why}")
+        return {}
+    values = {
+        value.setting.name: value for value in configured.settings.all() if value.origin is Origin.TABLE
+    }
+    if NAMESPACE.name in typed and not configured.settings.text(NAMESPACE.name):
+        # without a namespace, a command on a repository would match this name in all namespaces
+        if not configured.namespace:
+            raise table.lacks(NAMESPACE.name)
+        values[NAMESPACE.name] = replace(values[NAME.name], setting=NAMESPACE, value=configured.namespace)
+    run.notes += (f"the settings are from {table.origin}",)
+    return values
+
+
+def _has_engine_flag(typed: Settings) -> bool:
+    """Return whether ``-e`` was given, as in suggested commands. Then ``-c`` is the cluster's real name."""
+    return ENGINE.name in typed and typed.resolved(ENGINE.name).origin is Origin.FLAG
+
+
+def _location_values(named: Inputs) -> dict[str, Value]:
+    """Return the values that distinguish a configured cluster from other clusters of the same name."""
+    values = {name: named.settings.resolved(name).value for name in _LOCATION_SETTINGS}
+    return values | {ENGINE.name: named.settings.text(ENGINE.name).lower(), NAMESPACE.name: named.namespace}
+
+
+def _conflicting_setting(typed: Settings, configured: Inputs) -> Resolved | None:
+    """Return the first given setting that points to another cluster than `configured`; None if all match."""
+    if _has_engine_flag(typed) and configured.settings.text(NAME.name) != typed.text(NAME.name):
+        return typed.resolved(ENGINE.name)
+    origins = {Origin.FLAG, Origin.ENVIRONMENT}
+    if typed.resolved(NAME.name).origin is Origin.FILE:
+        origins.add(Origin.FILE)  # the top of the file describes a cluster of its own
+    for name, expected in _location_values(configured).items():
+        given = typed.resolved(name) if name in typed else None
+        # KUBECONFIG is set for kubectl, and says nothing about this run
+        if given is None or given.origin not in origins or given.place == "KUBECONFIG":
+            continue
+        actual = typed.text(name).lower() if name == ENGINE.name else given.value
+        if actual != expected:
+            return given
+    return None
+
+
+def _describe_ambiguity(typed: Settings, configured: Inputs) -> str:
+    """Return a message if the flags match another table as well as `configured`; otherwise "".
+
+    A command that we suggest for one table has no flag for what that table leaves out. It must not get the
+    `context` or `via` of another table, which would lead to the wrong server.
+    """
+    if not _has_engine_flag(typed):
+        return ""
+    for table in tables(typed.file, "clusters").values():
+        if table.values.get(NAME.name) == typed.text(NAME.name):
+            other = cluster_inputs(table, configured.execution)
+            if _location_values(other) != _location_values(configured) and not _conflicting_setting(
+                typed, other
+            ):
+                return f"the flags also fit {table}; without --engine, --cluster names the table"
+    return ""
+
+
+def default_repository(typed: Settings, clusters: Mapping[str, Table], name: str = "") -> str:
+    """Return the name of the repository to use for a configured cluster; "" if there is none.
+
+    That is the first repository that a job names for the cluster, else the first in the file. `name` defaults
+    to the cluster in the settings.
+    """
+    repositories = tables(typed.file, "repositories")
+    for job in tables(typed.file, "jobs").values():
+        covered = {cluster.name for cluster in job.named("clusters", clusters) or clusters.values()}
+        if (name or typed.text(NAME.name)) not in covered:
+            continue
+        if named := job.named("repositories", repositories):
+            return named[0].name
+    return next(iter(repositories), "")
+
+
+def _discover_engine(inputs: Inputs) -> str:
+    """Return the engine that lists the named cluster in Kubernetes.
+
+    Raises InvalidInput unless every engine could be asked and exactly one has the cluster.
+    """
+    from hasteward.app.clusters import Search
+
+    run = inputs.execution
+    name = inputs.settings.text(NAME.name)
+    engines = [
+        engine
+        for engine in run.plugins.engines.values()
+        if isinstance(engine.info.capability(Capability.DISCOVER), Supported)
+    ]
+    clusters, unread = Search(inputs.access, inputs.namespace, inputs.engine_options()).all(run, engines)
+    owners = sorted({engine.info.name for engine, candidate in clusters if candidate.cluster.name == name})
+    off = [entry.name for entry in run.plugins.off if entry.group == ENGINE_GROUP]
+    if len(owners) == 1 and not (unread or run.plugins.broken or off):
+        return owners[0]
+    where = f"{name!r} in namespace {inputs.namespace}"
+    if len(owners) > 1:
+        why = f"{' and '.join(owners)} each have a cluster {where}"
+    elif unread:
+        failed_engine, failure = unread[0]
+        why = f"the clusters of {failed_engine.info.name} cannot be listed: {failure.reason}"
+    elif run.plugins.broken:
+        why = f"{run.plugins.broken[0].name} could not be loaded, and may have a cluster {where}"
+    elif off:
+        why = f"{off[0]} is switched off, and may have a cluster {where}"
+    else:
+        why = f"no engine lists a cluster {where}"
+        if names := sorted({listed.cluster.name for _, listed in clusters}):
+            why += f", which has {', '.join(names)}"
+    raise InvalidInput(
+        f"--engine is required: {why}",
+        hint=f"give {ENGINE.ways}; installed: {', '.join(sorted(run.plugins.engines)) or 'none'}",
+        code="setting.missing",
+    )

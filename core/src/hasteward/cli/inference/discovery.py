@@ -1,0 +1,148 @@
+"""Take from a cluster's object in Kubernetes what was not typed: namespace, repository and options."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables
+from hasteward.cli.inference.repositories import declared_repositories, with_default_repository
+from hasteward.cli.policy_repository import clusters_named, find_policy, with_assumed_flags
+from hasteward.cli.shared import NAMESPACE
+from hasteward.config.resolve import Origin, Resolved, Settings
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.events import StepDone
+from hasteward.domain.reading import Unread
+
+if TYPE_CHECKING:
+    from hasteward.cli.inference.command_line import TypedCommand
+    from hasteward.cli.inputs import Inputs
+
+
+def namespaces_of(inputs: Inputs) -> list[str]:
+    """List the namespaces that have the named cluster; the list is empty if that is not known."""
+    settings = inputs.settings
+    clusters = clusters_named(inputs, settings.text("cluster"), namespace="", engine=settings.text("engine"))
+    if isinstance(clusters, Unread):
+        return []
+    return sorted({candidate.cluster.namespace for candidate in clusters})
+
+
+def assume_namespace(typed: TypedCommand) -> None:
+    """Assume the only namespace that has the cluster, unless the kubeconfig's context has a namespace."""
+    session = typed.session
+    if not typed.needs_cluster or not typed.omits("namespace") or session.namespace:
+        return
+    # An id names its own namespace, a copy is not meant for its source, and an empty variable is a mistake.
+    if typed.ids or typed.asked.given.get("from_cluster") or typed.environ.keys() & NAMESPACE.env:
+        return
+    namespaces = namespaces_of(session)
+    if len(namespaces) == 1:
+        typed.assume({"namespace": namespaces[0]})
+        name = session.settings.text("cluster")
+        session.journal.emit(StepDone("namespace", f"{namespaces[0]}, the only one with a cluster {name}"))
+
+
+def assume_policy_repository(typed: TypedCommand) -> None:
+    """Assume the repository of the cluster's policy, if the command needs a repository and has none."""
+    session = typed.session
+    verb = typed.asked.verb
+    if not verb.opens_repository(session.settings) or (verb.repository_on_demand and typed.needs_cluster):
+        return  # such a command calls `find_policy` itself
+    if with_default_repository(typed).text("backups_path") or _is_table_of_a_host(session):
+        return
+    policy = None
+    try:
+        policy = find_policy(session)
+    except InvalidInput as error:
+        typed.policy_error = error  # reported only if the command finds no repository in another way
+    if policy is None:
+        _assume_only_repository(typed)
+        return
+    flags = {"backups_path": policy.locations[0]}
+    if typed.changes_data and not typed.needs_cluster:
+        # Without these, a prune would also remove the backups of namesakes, deleted ones included.
+        flags |= {"engine": policy.cluster.engine, "namespace": policy.cluster.namespace}
+    typed.policy_repositories = policy.locations
+    typed.assumed |= flags
+    session.use(with_assumed_flags(session.settings, flags))
+    policy.announce(session)
+
+
+def _assume_only_repository(typed: TypedCommand) -> None:
+    """Assume the only declared repository, for a command that reads snapshots.
+
+    A deleted or recreated cluster has no policy, but its backups must still be found. New backups and prunes
+    never go to a repository that nobody has chosen for the cluster.
+    """
+    session = typed.session
+    if "snapshot" not in session.settings and "snapshot_ids" not in session.settings:
+        return
+    locations = declared_repositories(session)
+    if len(locations) == 1:
+        flags = {"backups_path": locations[0]}
+        typed.assumed |= flags
+        session.use(with_assumed_flags(session.settings, flags))
+        session.journal.emit(StepDone("repository", f"{locations[0]}, the only one there is"))
+
+
+def _is_table_of_a_host(inputs: Inputs) -> bool:
+    """Return whether the cluster comes from a table that reaches it without Kubernetes.
+
+    A command such as prune has no ``--via``, and must not confuse that cluster with a Kubernetes cluster of
+    the same name.
+    """
+    name = inputs.settings.resolved("cluster").table
+    if not name:
+        return False
+    table = cluster_tables(inputs.settings.file, inputs.execution)[name]
+    return cluster_inputs(table, inputs.execution).via is not None
+
+
+def has_table(inputs: Inputs) -> bool:
+    """Return whether the configuration file or a plugin describes the named cluster."""
+    return inputs.settings.text("cluster") in cluster_tables(inputs.settings.file, inputs.execution)
+
+
+def apply_declared_options(typed: TypedCommand) -> None:
+    """If the settings do not say what kind of data the cluster has, take the options of its object.
+
+    Only flags override them.
+    """
+    session = typed.session
+    settings = session.settings
+    if not (typed.needs_cluster and _lacks_kind_of_data(typed) and session.namespace):
+        return
+    name = settings.text("cluster")
+    engine = settings.text("engine")
+    clusters = clusters_named(session, name, namespace=session.namespace, engine=engine)
+    if isinstance(clusters, Unread) or len(clusters) != 1 or clusters[0].problem:
+        return
+    declared = []
+    for option, value in clusters[0].options.items():
+        if isinstance(value, str) and typed.assumed.get(option, value) != value:
+            return  # the snapshot has another kind of data than the object describes
+        if option in settings and settings.resolved(option).origin is not Origin.FLAG:
+            setting = settings.resolved(option).setting
+            # Suggested commands repeat the values of a table, and need not repeat a default.
+            origin = Origin.DEFAULT if value in (None, (), setting.default) else Origin.TABLE
+            declared.append(Resolved(setting, value, origin, f"the object of {name}"))
+    session.use(Settings((*settings.all(), *declared), settings.file, settings.of_repository))
+
+
+def _lacks_kind_of_data(typed: TypedCommand) -> bool:
+    """Return whether the engine needs more options, such as ``--db-type``, to know what data to handle.
+
+    Options that were only assumed do not count as given.
+    """
+    settings = typed.session.settings
+    engine = typed.session.execution.plugins.engines.get(settings.text("engine"))
+    if engine is None or typed.asked.command in {"triage", "repair"}:  # these work on members, not on data
+        return False
+    options = {option.name: option.default for option in engine.options} | settings.options()
+    for option in options.keys() & typed.assumed.keys():
+        options[option] = settings.resolved(option).setting.default
+    try:
+        engine.layout(options)
+    except InvalidInput as error:
+        return error.code == "setting.missing"
+    return False

@@ -1,0 +1,1 @@
+"""Describe a command for notifications, and check that they can be delivered."""

@@ -1,0 +1,40 @@
+"""Find out before the first failure whether its message could be delivered."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+from hasteward.app.observing.notifications import checked_urls
+from hasteward.cli.catalog import plugin_settings
+from hasteward.cli.inputs import Inputs
+from hasteward.config.resolve import resolve_job
+from hasteward.domain.errors import InvalidInput
+
+REMEDY = "start the server or correct `notify`, then: hasteward notify test"
+
+
+def notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> list[str]:
+    """Return a sentence for each server that does not answer. `urls` are by default those of `notify`."""
+    plugins = inputs.execution.plugins
+    if plugins.is_missing("notices"):
+        return []
+    try:
+        settings = resolve_job(plugin_settings(plugins), {}, os.environ, inputs.settings.file)
+        if urls is None:
+            urls = checked_urls(settings.items("notify"), "notify")
+    except InvalidInput as error:
+        return [error.message]
+    problems = []
+    for url in urls:
+        answers = plugins.collect("probe", url=url, seconds=settings.seconds("notice_timeout"))
+        # the last plugin is the first that is asked to send
+        if answers and answers[-1]:
+            problems.append(f"failures would not be reported, because {answers[-1]}")
+    return problems
+
+
+def warn_of_notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> None:
+    """Emit a warning for each of the `notify_problems`."""
+    for problem in notify_problems(inputs, urls):
+        inputs.execution.warn("notify.unreachable", f"{problem}; {REMEDY}")

@@ -1,0 +1,1 @@
+"""Parse the command line, correct common mistakes, and lay out ``--help``."""

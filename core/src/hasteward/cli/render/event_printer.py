@@ -1,0 +1,139 @@
+"""Print the events of a run: as text or a log on standard error, or as JSON lines on standard output."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from datetime import datetime
+
+from hasteward.app.output.document import dumps
+from hasteward.app.output.event_lines import Line
+from hasteward.app.recorder import Recorder
+from hasteward.cli import common_text
+from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
+from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
+
+#: seconds between two progress lines of a phase
+_JSONL_SECONDS = 1.0
+_LOG_SECONDS = 10.0
+#: warnings about hooks, messages and our own state, and about a repository in danger: no result has them
+_SHOWN_WHEN_QUIET = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
+
+
+class EventPrinter(Recorder):
+    """Prints the events of a run on its console."""
+
+    def __init__(
+        self,
+        console: Console,
+        command: str,
+        run: str,
+        *,
+        now: Callable[[], datetime],
+        monotonic: Callable[[], float],
+        dry_run: bool = False,
+    ) -> None:
+        super().__init__(command, run, now=now)
+        self._console = console
+        self._monotonic = monotonic
+        self._begun = monotonic()
+        self._dry_run = dry_run
+        self._last_progress: tuple[str, float] = ("", 0.0)
+        live = console.live
+        self._meter: Meter = LiveMeter(console, monotonic) if live else LineMeter(console.note, monotonic)
+        #: the text with which each phase has started last; phases can be nested
+        self._started: dict[str, str] = {}
+        self._previous: Event | None = None
+        #: print only the warnings in `_SHOWN_WHEN_QUIET`
+        self.quiet = False
+
+    def show(self, event: Event, line: Line) -> None:
+        """Print an event in the requested format."""
+        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_SHOWN_WHEN_QUIET)):
+            return
+        if self._console.mode is OutputMode.JSONL:
+            if self._is_due(event, _JSONL_SECONDS):
+                self._console.answer([dumps(line)])
+        elif self._console.structured:
+            if self._is_due(event, _LOG_SECONDS):
+                self._console.log("warning" if isinstance(event, Warned) else "info", line)
+        else:
+            self._print_text(event)
+
+    def hide(self, secret: str) -> None:
+        """Hide a secret in all output."""
+        self._console.hide(secret)
+
+    def clean(self, text: str) -> str:
+        """Return the text without secrets, for a file."""
+        return self._console.clean(text)
+
+    def advice(self, hint: str) -> list[str]:
+        """Format a hint as labelled lines, with commands that can be pasted."""
+        return self._console.advice(hint)
+
+    def close(self) -> None:
+        """Remove the progress line before the answer or an error is printed."""
+        with self._lock, contextlib.suppress(OSError, ValueError):
+            self._meter.close()
+
+    def _print_text(self, event: Event) -> None:
+        """Print an event for people, on standard error."""
+        if isinstance(event, Progress):
+            self._meter.update(event)
+            return
+        self._meter.close()
+        previous = self._previous
+        self._previous = event
+        match event:
+            case StepDone() if event.text == self._started.get(event.phase):
+                # the same text was printed when the phase started, perhaps in the line above
+                above = isinstance(previous, PhaseStarted) and previous.phase == event.phase
+                what = "done" if above else f"done: {event.text}"
+                self._console.note(f"{self._elapsed()}{event.phase}: {what}")
+            case PhaseStarted() | StepDone():
+                if isinstance(event, PhaseStarted):
+                    self._started[event.phase] = event.text
+                # do not repeat the phase: "repository: 8726c0024f at ... is open"
+                text = event.text.removeprefix(f"{event.phase} ")
+                self._console.note(f"{self._elapsed()}{event.phase}: {text}")
+            case Warned():
+                self._console.warning(event.text)
+            case Planned() if not self._dry_run and self.plan is not None:
+                # in a dry run the plan is the answer and goes to standard output
+                self._console.note(common_text.plan(self.plan, self._console.paint_notes))
+            case Planned():
+                pass
+
+    def keep_last(self, lines: int = 1000) -> None:
+        """Keep only the last events, and print timestamps: the output of a long run is read as a log."""
+        super().keep_last(lines)
+        self._console.clock = self._now
+
+    def detail(self, text: str) -> None:
+        """Print a detail, with ``--verbose`` only."""
+        if self._console.verbose and self._console.structured:
+            self._console.debug(text)
+        elif self._console.verbose and self._console.mode is not OutputMode.JSONL:
+            self._console.note(f"{self._elapsed()}{text}")
+
+    def _elapsed(self) -> str:
+        """Return the seconds since the start as a prefix for a line; "" without ``--verbose``."""
+        return f"[{self._monotonic() - self._begun:8.3f}] " if self._console.verbose else ""
+
+    def _is_due(self, event: Event, every: float) -> bool:
+        """Return whether to print the event now, and if so, remember the time.
+
+        Progress is printed at the start and end of a phase, and in between at most once in `every` seconds.
+        Other events are always printed.
+        """
+        if not isinstance(event, Progress):
+            return True
+        phase, shown_at = self._last_progress
+        now = self._monotonic()
+        is_complete = event.done == event.about if event.share is None else event.share == 1
+        if event.phase == phase and now - shown_at < every and not is_complete:
+            return False
+        self._last_progress = (event.phase, now)
+        return True

@@ -1,0 +1,38 @@
+"""In a Kubernetes Job: report how the run has ended, in the termination message and the exit status."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from hasteward.app.output.results import Envelope
+    from hasteward.cli.render.console import Console
+
+#: names the file, which is the Job's terminationMessagePath
+VARIABLE = "HASTEWARD_SUMMARY"
+#: EX_TEMPFAIL of sysexits.h. A Job can tell only from the exit status whether a retry may help
+RETRY_STATUS = 75
+#: errors caused by another run; a retry can succeed once that run has ended
+_BUSY = frozenset({"lease.held", "lease.lost", "lock.held"})
+
+
+def write_summary(answer: Envelope, console: Console) -> int:
+    """Write the termination message if this is a Kubernetes Job, and return the process's exit status.
+
+    In a Job, a failure that a retry may fix exits with status 75.
+    """
+    name = os.environ.get(VARIABLE)
+    if not name:
+        return answer.exit_code
+    from hasteward.app.output.summary import summary_of, text_of
+
+    try:
+        with open(name, "w", encoding="utf-8") as file:  # noqa: PTH123 (a mounted file, so written in place)
+            file.write(text_of(summary_of(answer, console.clean)))
+    except OSError as error:
+        console.warning(f"no summary could be written to {name}: {error.strerror}")
+    should_retry = answer.data is None and any(
+        failure.retryable or failure.code in _BUSY for failure in answer.errors
+    )
+    return RETRY_STATUS if should_retry else answer.exit_code

@@ -1,0 +1,138 @@
+"""Group a listing of backups into series, and find the gaps that are still open.
+
+The module `series` defines what a series is. All lists are sorted newest first.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+
+from hasteward.domain.snapshots.gaps import NOT_COMPARED, BackupGap
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.series import lineages, source_of
+
+
+def own_backups(entries: Sequence[SnapshotEntry], identity: str) -> list[SnapshotEntry]:
+    """Return the backups of the cluster whose current identity tag is `identity`.
+
+    `entries` all have the same cluster name, but some may belong to another cluster of that name.
+    """
+    stored_identities = [entry.snapshot.tags.identity for entry in entries]
+    clusters = _lineages([identity, *stored_identities])
+    (own_identities,) = (identities for identities in clusters if identity in identities)
+    return [entry for entry in entries if entry.snapshot.tags.identity in own_identities]
+
+
+def by_cluster(entries: Iterable[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
+    """Group backups by cluster. Clones, and clusters that only share a name, get separate groups."""
+    by_source: dict[Hashable, list[SnapshotEntry]] = defaultdict(list)
+    for entry in entries:
+        by_source[source_of(entry.snapshot)].append(entry)
+    for backups in by_source.values():
+        for identities in _lineages([entry.snapshot.tags.identity for entry in backups]):
+            yield [entry for entry in backups if entry.snapshot.tags.identity in identities]
+
+
+def _lineages(identities: Sequence[str]) -> list[set[str]]:
+    """Group identity tags, given newest first, into one set for each cluster.
+
+    They are ordered by their position instead of a date, because a clock may have been wrong.
+    """
+    return lineages(enumerate(reversed(identities)))
+
+
+def by_selection(backups: Iterable[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
+    """Split the backups of one cluster into series, keyed by the tag `selection`."""
+    series = defaultdict(list)
+    for entry in backups:
+        series[entry.snapshot.tags.selection].append(entry)
+    return series
+
+
+def by_series(entries: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
+    """Group backups by series. The series with the newest backup comes first."""
+    positions = {entry.snapshot.id: position for position, entry in enumerate(entries)}
+    all_series: list[list[SnapshotEntry]] = []
+    for cluster_backups in by_cluster(entries):
+        all_series.extend(by_selection(cluster_backups).values())
+    return sorted(all_series, key=lambda series: positions[series[0].snapshot.id])
+
+
+def was_compared(entry: SnapshotEntry) -> bool:
+    """Return whether the backup could list the earlier backups to compare itself with them."""
+    return all(gap.code != NOT_COMPARED for gap in entry.gaps)
+
+
+def last_compared(series: Sequence[SnapshotEntry]) -> SnapshotEntry:
+    """Return the newest backup that was checked for gaps, or the newest backup if none was.
+
+    A backup that was not checked is no evidence that an earlier gap has closed.
+    """
+    for entry in series:
+        if entry.records_gaps and was_compared(entry):
+            return entry
+    return series[0]
+
+
+def current_gaps(series: Sequence[SnapshotEntry]) -> tuple[BackupGap, ...]:
+    """Return the gaps that no backup of the series has closed, without duplicates.
+
+    These are the gaps of the newest backup, and of the newest backup that was checked for gaps.
+    """
+    return tuple(dict.fromkeys((*series[0].gaps, *last_compared(series).gaps)))
+
+
+def open_gaps(entries: Sequence[SnapshotEntry]) -> list[BackupGap]:
+    """Return the current gaps that nobody has accepted, of all series that have not ended."""
+    by_id = {}
+    for series in _active_series(entries):
+        for gap in _unaccepted_gaps(series):
+            by_id[gap.id] = gap
+    return list(by_id.values())
+
+
+def _unaccepted_gaps(series: Sequence[SnapshotEntry]) -> list[BackupGap]:
+    return [gap for gap in current_gaps(series) if not gap.accepted]
+
+
+def needed_for_gaps(entries: Sequence[SnapshotEntry]) -> dict[str, str]:
+    """Return the backups that a prune must keep because of open gaps, as a map from id to reason.
+
+    These are the last backup without each gap, and the backup that records the gap if the newest does not.
+    """
+    needed: dict[str, str] = {}
+    for series in _active_series(entries):
+        compared_id = last_compared(series).snapshot.id
+        for gap in _unaccepted_gaps(series):
+            # A backup that could not list its predecessors could not name the last good backup either.
+            last_good = compared_id if gap.code == NOT_COMPARED else gap.last_without
+            needed.setdefault(last_good, f"last without gap {gap.id}")
+            if gap not in series[0].gaps:
+                needed.setdefault(compared_id, f"records gap {gap.id}")
+    return needed
+
+
+def _active_series(entries: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
+    """Yield the series of proven backups that have not ended; as a shortcut, none if no entry has a gap."""
+    if not any(entry.gaps for entry in entries):
+        return
+    backups = (entry for entry in entries if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP)
+    for cluster_backups in by_cluster(backups):
+        yield from (
+            series
+            for series in by_selection(cluster_backups).values()
+            if not has_ended(series, cluster_backups)
+        )
+
+
+def has_ended(series: Sequence[SnapshotEntry], cluster_backups: Sequence[SnapshotEntry]) -> bool:
+    """Return whether every scheduled job that made this series has since moved on to another selection.
+
+    Both lists are newest first. A series that was made only by hand never ends.
+    """
+    jobs = {entry.snapshot.tags.schedule_name for entry in series} - {""}
+    if not jobs:
+        return False
+    newer_backups = cluster_backups[: cluster_backups.index(series[0])]
+    return jobs <= {entry.snapshot.tags.schedule_name for entry in newer_backups}

@@ -1,0 +1,1 @@
+"""Machines without Kubernetes: command prefixes, the secrets in them, and containers."""

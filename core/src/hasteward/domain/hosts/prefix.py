@@ -1,0 +1,126 @@
+"""Command prefixes such as ``ssh db1 docker exec -i db``: build command lines, and name the destination."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Sequence
+from pathlib import PurePosixPath
+
+from hasteward.domain.hosts.command_secrets import masked_words
+from hasteward.domain.text import may_hold_secret
+
+#: the options that take a value: of ssh, and of `exec` in docker, podman, compose and kubectl
+_SSH_VALUE_OPTIONS = frozenset(f"-{letter}" for letter in "BbcDEeFIiJLlmOoPpQRSWw")
+_EXEC_VALUE_OPTIONS = {"-u", "-e", "-w", "-n", "-c"} | {
+    f"--{name}"
+    for name in ("user", "env", "env-file", "workdir", "index", "namespace", "container", "context")
+}
+_WORDS_SHOWN = 2
+#: a prefix that at most switches the account and enters a container of this machine's own daemon
+_LOCAL_PREFIX = re.compile(
+    r"((\S*/)?(runuser|sudo|doas)( -\w*u \S+| -\S*)* ?)?((\S*/)?(docker|podman)([ -]compose.*)? exec .*)?"
+)
+#: a prefix that only switches to another account of this machine
+_ACCOUNT_PREFIX = re.compile(r"(runuser|sudo|doas)( -[Hn])* -u \w[\w.-]*( -[Hn])*( --)?")
+
+
+def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
+    """Return the command that runs `argv` behind the prefix.
+
+    `argv` is quoted once for every ssh in the prefix, because each remote shell removes one level of quoting.
+    The prefix itself is used as the user wrote it.
+    """
+    words = list(argv)
+    for word in prefix:
+        if PurePosixPath(word).name == "ssh":
+            words = [shlex.quote(argument) for argument in words]
+    return [*prefix, *words]
+
+
+def place_name(prefix: Sequence[str]) -> str:
+    """Return a short name for the destination of a command prefix.
+
+    ``ssh db1 docker exec -i shop-db`` becomes ``shop-db on db1``. A prefix without host or container is named
+    by its first words. The name must not contain a secret, because manifests and run records store it.
+    """
+    prefix = masked_words(prefix)
+    container = container_name(prefix)
+    host = _ssh_destination(prefix).rpartition("@")[2]
+    if container or host:
+        return " on ".join(part for part in (container, host) if part)
+    if only_switches_account(" ".join(prefix)):
+        return " ".join(prefix)
+    name = _abbreviate(prefix)
+    return f"{prefix[0]} …" if may_hold_secret(name) else name
+
+
+def _abbreviate(prefix: Sequence[str]) -> str:
+    """Join the words of a prefix; of a long prefix, only the first words and an ellipsis."""
+    if len(prefix) > _WORDS_SHOWN + 1:
+        return " ".join([*prefix[:_WORDS_SHOWN], "…"])
+    return " ".join(prefix)
+
+
+def only_switches_account(prefix: str) -> bool:
+    """Return whether a command prefix does nothing but switch the user, like ``runuser -u NAME --``."""
+    return bool(_ACCOUNT_PREFIX.fullmatch(prefix))
+
+
+def is_place(name: str, prefix: Sequence[str]) -> bool:
+    """Return whether `name`, a stored result of `place_name`, refers to this command prefix."""
+    if name == place_name(prefix):
+        return True
+    # Older releases also abbreviated a long prefix that only switches the account.
+    is_long = len(prefix) > _WORDS_SHOWN + 1
+    return is_long and only_switches_account(" ".join(prefix)) and name == _abbreviate(prefix)
+
+
+def host_name(prefix: Sequence[str], this_machine: str) -> str:
+    """Return the short name of the host that a prefix leads to, in a form that is valid as a namespace.
+
+    ``ssh admin@db1.example.org`` gives ``db1``. Without ssh, the host is `this_machine`. An IP address is
+    kept whole, because its first part does not tell hosts apart.
+    """
+    destination = _ssh_destination(prefix) or this_machine
+    host = destination.removeprefix("ssh://").rpartition("@")[2].lower()
+    is_ip_address = re.fullmatch(r"[\d.]+(:\d+)?|.*:.*:.*", host)
+    short = host if is_ip_address else re.split("[.:]", host)[0]
+    return re.sub("[^a-z0-9]+", "-", short)[:63].strip("-")
+
+
+def stays_here(prefix: Sequence[str]) -> bool:
+    """Return whether a prefix leads neither to another host nor into a container."""
+    return not (container_name(prefix) or _ssh_destination(prefix))
+
+
+def is_this_machine(prefix: Sequence[str]) -> bool:
+    """Return whether a prefix surely leads to this machine, or into one of its containers."""
+    return bool(_LOCAL_PREFIX.fullmatch(" ".join(prefix)))
+
+
+def container_name(prefix: Sequence[str]) -> str:
+    """Return the container, or the service of Compose, that a prefix leads into; "" if there is none."""
+    return _operand(prefix, "exec", _EXEC_VALUE_OPTIONS)
+
+
+def _ssh_destination(prefix: Sequence[str]) -> str:
+    """Return the ``[USER@]HOST`` of the first ssh in a prefix, or "" if there is no ssh."""
+    return _operand(prefix, "ssh", _SSH_VALUE_OPTIONS)
+
+
+def _operand(prefix: Sequence[str], command: str, with_value: Collection[str]) -> str:
+    """Return the first positional argument after the word `command` in the prefix, or "" if there is none.
+
+    `with_value` are the options that take a value, which is skipped too.
+    """
+    words = iter(prefix)
+    # This search consumes the iterator up to and including `command`.
+    if not any(PurePosixPath(word).name == command for word in words):
+        return ""
+    for word in words:
+        if word in with_value:
+            next(words, "")
+        elif not word.startswith("-"):
+            return word
+    return ""

@@ -1,0 +1,232 @@
+"""The history of restores that an engine stores at their target, and the choice of what to undo.
+
+Kept data alone cannot show which restore was the last: a restore that replaced nothing keeps nothing, and a
+clock can be wrong. So every restore and undo appends an entry, and only the order of the entries counts.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import astuple, dataclass, field, replace
+
+from hasteward.domain.errors import Refused
+from hasteward.domain.plan import outdated
+from hasteward.domain.restore.server_share import RunSubject, ServerShare
+
+#: this many of the newest entries are stored even if they have no kept data
+_RECENT_ENTRIES = 10
+
+
+@dataclass(frozen=True, slots=True)
+class KeptBy:
+    """A run that has kept the data it replaced.
+
+    `when` is its `Run.job`. `undo` marks a run that undid a restore.
+    """
+
+    when: str
+    run: str
+    undo: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _HistoryEntry:
+    """One restore or undo in the history. `live` means that it has changed live data."""
+
+    when: str
+    run: str
+    undo: bool
+    live: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Restores:
+    """The history of the restores and undos of one target, oldest first.
+
+    A restore stores the result of `begun` before it loads anything, and the result of `swapped` with or right
+    before its first change of live data. An undo stores `swapped` with or after its change, so that a killed
+    undo can be repeated.
+
+    `undoable` are the runs that can be undone. Where clusters can share the target, `subjects` maps each run
+    to the databases that it worked on.
+    """
+
+    entries: tuple[_HistoryEntry, ...] = ()
+    undoable: frozenset[str] = frozenset()
+    subjects: Mapping[str, RunSubject] = field(default_factory=dict, compare=False)
+
+    @classmethod
+    def read(cls, text: str, kept: Iterable[KeptBy] = ()) -> Restores:
+        """Parse the stored `text` ("" if there is none). `kept` are the runs whose kept data still exists.
+
+        A kept run that the text lacks was made by a version that wrote no history. It counts as newer than
+        all entries, because the text names every run that existed when it was written.
+        """
+        by_run = {keeper.run: keeper for keeper in sorted(kept, key=lambda keeper: keeper.when)}
+        try:
+            rows = json.loads(text or "[]")
+            stored = [
+                _HistoryEntry(str(when), str(run), bool(undo), bool(live)) for when, run, undo, live in rows
+            ]
+        except (ValueError, TypeError):
+            # A damaged history must not stop a restore. An unknown last run keeps an undo from guessing.
+            return cls.read("", by_run.values()).swapped("(not known)", "an unknown time")
+        recorded_runs = {entry.run for entry in stored}
+        unrecorded = [
+            _HistoryEntry(kept_by.when, run, kept_by.undo, live=True)
+            for run, kept_by in by_run.items()
+            if run not in recorded_runs
+        ]
+        return cls((*stored, *unrecorded), frozenset(by_run))
+
+    @property
+    def text(self) -> str:
+        """The history as it is stored: one line of JSON in ASCII, without entries that are no longer
+        needed.
+        """
+        needed = self._needed_runs()
+        rows = [astuple(entry) for entry in self.entries if entry.run in needed]
+        return json.dumps(rows, separators=(",", ":"))
+
+    @property
+    def subjects_text(self) -> str:
+        """The `subjects` as they are stored, in JSON.
+
+        They are stored apart from `text`, because earlier releases accept no new fields there.
+        """
+        needed = self._needed_runs()
+        rows = {run: astuple(subject) for run, subject in self.subjects.items() if run in needed}
+        return json.dumps(rows, separators=(",", ":"))
+
+    def _needed_runs(self) -> set[str]:
+        """Return the runs that must stay in the stored history, so that an undo chooses correctly.
+
+        These are the undoable runs, the last run that changed live data, the most recent runs, the last run
+        of each cluster, and the last run on each database that has an undoable run.
+        """
+        recent = [entry.run for entry in self.entries[-_RECENT_ENTRIES:]]
+        needed = {*self.undoable, self.last, *recent}
+        # However busy its neighbours are, an undo must still find a cluster's last run.
+        last_of_cluster: dict[str, str] = {}
+        last_of_database: dict[str, str] = {}
+        for entry in self.entries:
+            subject = self.subjects.get(entry.run)
+            if subject is None:
+                continue
+            last_of_cluster[subject.cluster] = entry.run
+            for database in subject.databases:
+                if entry.run in self.undoable or database in last_of_database:
+                    last_of_database[database] = entry.run
+        return needed.union(last_of_cluster.values(), last_of_database.values())
+
+    def with_subjects(self, text: str) -> Restores:
+        """Return a copy with the subjects from a stored `subjects_text`. Empty or damaged text is ignored."""
+        subjects = dict(self.subjects)
+        try:
+            for run, (databases, cluster, claimed) in json.loads(text).items():
+                subjects[run] = RunSubject(tuple(map(str, databases)), str(cluster), bool(claimed))
+        except (ValueError, TypeError, AttributeError):
+            return self
+        return replace(self, subjects=subjects)
+
+    def about(self, run: str, subject: RunSubject) -> Restores:
+        """Return a copy that records which databases and cluster `run` works on."""
+        return replace(self, subjects={**self.subjects, run: subject})
+
+    def within(self, share: ServerShare) -> Restores:
+        """Return a copy with only the runs that concern one cluster of a shared server, for `to_undo`.
+
+        Never store the result: it lacks the runs of the other clusters.
+        """
+        entries = (entry for entry in self.entries if share.concerns(self.subjects.get(entry.run)))
+        return replace(self, entries=tuple(entries))
+
+    @property
+    def last(self) -> str:
+        """The last run that has changed live data, for `Plan.after`; "" if there is none."""
+        for entry in reversed(self.entries):
+            if entry.live:
+                return entry.run
+        return ""
+
+    def begun(self, run: str, job: str) -> Restores:
+        """Return a copy that records `run` as a restore that has begun, but has changed no live data yet."""
+        return self._with_entry(_HistoryEntry(job, run, undo=False, live=False))
+
+    def swapped(self, run: str, job: str, *, undo: bool = False) -> Restores:
+        """Return a copy that records `run` as the latest restore, or `undo`, that changes live data."""
+        return self._with_entry(_HistoryEntry(job, run, undo, live=True))
+
+    def _with_entry(self, new: _HistoryEntry) -> Restores:
+        """Return a copy with `new` as the last entry, replacing any earlier entry of the same run."""
+        others = [entry for entry in self.entries if entry.run != new.run]
+        return replace(self, entries=(*others, new))
+
+    def after(self, run: str) -> tuple[str, ...]:
+        """Return the runs that came after `run`, or all runs if `run` is not recorded."""
+        runs = [entry.run for entry in self.entries]
+        return tuple(runs[runs.index(run) + 1 :] if run in runs else runs)
+
+    def to_undo(self) -> str:
+        """Return the run that a plain ``hasteward undo`` reverts: the last run, or "" if there is no need.
+
+        Raises Refused if that run's kept data is gone, or if only an older restore can be undone. An undo
+        must never go back further by accident.
+        """
+        undoable = [entry for entry in self.entries if not entry.undo and entry.run in self.undoable]
+        if not undoable:
+            self._require_undone()
+            return ""
+        candidate = undoable[-1]
+        last = self.entries[-1]
+        if candidate == last:
+            return last.run
+        if last.undo:
+            reason = f"the last restore is undone already (by run {last.run})"
+        else:
+            did = "has kept nothing that could be put back" if last.live else "has changed no live data"
+            reason = f"the last restore (run {last.run} of {last.when}) {did}"
+        raise Refused(
+            f"{reason}; there is an older one, run {candidate.run} of {candidate.when},"
+            " which is undone only if you name it",
+            hint=f"hasteward undo {candidate.run}   # with the same options",
+            code="undo.older",
+        )
+
+    def _require_undone(self) -> None:
+        """Raise Refused if the last run is a restore whose data is still live.
+
+        This is called when no run can be undone. A script must not mistake "nothing to undo" for success.
+        """
+        if not self.entries:
+            return
+        last = self.entries[-1]
+        if last.live and not last.undo:
+            raise nothing_kept(last.run)
+
+    def require_unchanged(self, planned: Restores) -> None:
+        """Raise Refused if another run has worked on the target since the plan was made from `planned`.
+
+        A plan is made without the lock, so read the history again as soon as the lock is held.
+        """
+        if self.entries[-1:] != planned.entries[-1:]:
+            other = f" ({self.entries[-1].run})" if self.entries else ""
+            raise outdated(f"another restore or undo has run{other}")
+
+
+def nothing_kept(run: str) -> Refused:
+    """Return the refusal to undo a run that has no kept data."""
+    return Refused(
+        f"run {run} cannot be undone: it has kept nothing, or its kept data was discarded",
+        hint="hasteward get backups   # restore from a backup instead",
+        code="undo.nothing_kept",
+    )
+
+
+def last_restore(kept: Iterable[KeptBy]) -> str:
+    """Return the run to undo, like `Restores.to_undo`, for an engine that stores no history.
+
+    It goes by the kept data alone, so it cannot see a restore that kept nothing.
+    """
+    return Restores.read("", kept).to_undo()

@@ -1,0 +1,205 @@
+"""Gaps: data that a backup lacks or holds inconsistently, though nobody excluded it.
+
+Gaps are stored in the manifest's tag `gaps`, so that listing the snapshots is enough to read them. The value
+is JSON in base64, or ``none``. A record of type ``accepted`` names the gaps that a person has accepted.
+"""
+
+from __future__ import annotations
+
+import base64
+import functools
+import hashlib
+import json
+from collections.abc import Container, Iterable, Sequence
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC, datetime
+
+from hasteward.domain.events import Gap
+from hasteward.domain.snapshots.tags import Snapshot, SnapshotTags, SnapshotType, selection_of
+
+#: gap code: the backup is much smaller than usual
+SHRUNK = "backup.shrunk"
+#: gap code: a restore or a migration was changing a database
+INCOMPLETE = "backup.incomplete"
+#: gap code: the backup could not list the earlier backups
+NOT_COMPARED = "backup.not_compared"
+#: gap code: a summary of the remaining gaps, if there are too many to name
+MORE_GAPS = "backup.more_gaps"
+#: the error codes of a backup that is saved, but exits with status 5 because of a gap
+SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
+#: the tag of a backup without gaps; those of earlier versions have no tag
+NO_GAPS = "none"
+_MAX_NAME_BYTES = 256
+_MAX_TEXT_BYTES = 500
+_MAX_HINT_BYTES = 600
+
+
+@dataclass(frozen=True, slots=True)
+class BackupGap:
+    """A gap of a stored backup, as it is shown to the user; see `Gap`.
+
+    The gap first appeared in the backup made at `since`. It keeps its `id` for as long as it lasts, and gets
+    a new id if it comes back. It is open until it is `accepted`.
+
+    `lost` means that an earlier backup had the data. `last_without` is the id of the last backup without the
+    gap, or "". If directories were added to the selection since, `last_without_paths` are the directories
+    that this older backup has.
+    """
+
+    id: str
+    code: str
+    subject: str
+    text: str
+    since: datetime
+    hint: str = ""
+    lost: bool = False
+    accepted: bool = False
+    last_without: str = ""
+    last_without_time: datetime | None = None
+    last_without_paths: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StoredGap:
+    """A gap as it is stored in the tag `gaps`.
+
+    `key` is a digest of code and subject, which may themselves be truncated. `good_run` names the last backup
+    without the gap by its run, which stays the same in a copy. Times are seconds since 1970. `usual` is the
+    backup's size before it shrank.
+    """
+
+    id: str
+    key: str
+    code: str
+    text: str = ""
+    since: int = 0
+    subject: str = ""
+    database: str = ""
+    hint: str = ""
+    lost: bool = False
+    good_run: str = ""
+    good_time: int = 0
+    usual: int = 0
+
+    def shown(self, accepted: Container[str], good: Snapshot | None, selection: str = "") -> BackupGap:
+        """Return the gap as it is shown to the user, with its acceptance and the last backup without it.
+
+        `accepted` holds the ids of accepted gaps. `good` is the last backup without the gap, if it exists.
+        `selection` is the `selection` tag of the backup with the gap.
+        """
+        since = datetime.fromtimestamp(self.since, UTC)
+        gap = BackupGap(
+            id=self.id,
+            code=self.code,
+            subject=self.subject,
+            text=self.text,
+            since=since,
+            hint=self.hint,
+            lost=self.lost,
+            accepted=self.id in accepted,
+        )
+        if good is None:
+            return gap
+        paths = {name for name in selection_of(selection) if name.startswith("/")}
+        shared_paths = paths.intersection(good.selection)
+        restorable = () if shared_paths == paths else tuple(sorted(shared_paths))
+        return replace(gap, last_without=good.id, last_without_time=good.time, last_without_paths=restorable)
+
+
+def new_gap(event: Gap, tags: SnapshotTags, time: datetime, good: Snapshot | None = None) -> StoredGap:
+    """Return the stored form of a gap that first appears in the backup with these `tags` and this `time`.
+
+    `good` is the last backup without the gap.
+    """
+    key = digest(event.code, event.subject)
+    return StoredGap(
+        id=digest(key, tags.run, tags.job, tags.namespace, tags.cluster, tags.selection)[:8],
+        key=key,
+        code=truncate_text(event.code, _MAX_NAME_BYTES) or "backup.gap",
+        text=truncate_text(event.text.replace("\n", " "), _MAX_TEXT_BYTES),
+        since=int(time.timestamp()),
+        subject=truncate_text(event.subject, _MAX_NAME_BYTES),
+        database=truncate_text(event.database, _MAX_NAME_BYTES),
+        # A hint is stored whole or not at all: a truncated or escaped command would do something else.
+        hint=event.hint if truncate_text(event.hint, _MAX_HINT_BYTES) == event.hint else "",
+        good_run=good.tags.run if good else "",
+        good_time=int(good.time.timestamp()) if good else 0,
+    )
+
+
+def incomplete_gap(database: str) -> Gap:
+    """Return the gap for a database that a restore or migration was changing (the tag `incomplete`)."""
+    text = f"database {database} may be incomplete, because a restore or a migration was changing it"
+    hint = "let the migration end, or repeat or undo the restore that `hasteward get kept` shows"
+    return Gap(INCOMPLETE, text, database, database=database, hint=hint)
+
+
+def gaps_tag(gaps: Sequence[StoredGap]) -> str:
+    """Encode gaps as the value of the tag `gaps`: JSON in base64, without empty fields."""
+    if not gaps:
+        return NO_GAPS
+    rows = []
+    for gap in gaps:
+        rows.append({name: value for name, value in asdict(gap).items() if value})
+    text = json.dumps(rows, ensure_ascii=False, separators=(",", ":"))
+    return base64.b64encode(text.encode()).decode()
+
+
+def stored_gaps(manifest: Snapshot) -> tuple[StoredGap, ...]:
+    """Return the gaps recorded in the tags of a backup's manifest. An unreadable tag is itself a gap."""
+    tags = manifest.tags
+    if not tags.gaps:
+        # Earlier versions recorded only the incomplete databases.
+        gaps = (new_gap(incomplete_gap(name), tags, manifest.time) for name in manifest.incomplete)
+        return tuple(replace(gap, good_time=gap.since) for gap in gaps)
+    if tags.gaps == NO_GAPS:
+        return ()
+    try:
+        return _decode_tag(tags.gaps)
+    except (ValueError, TypeError):
+        unreadable = Gap(NOT_COMPARED, "the record of the backup's gaps cannot be read")
+        return (new_gap(unreadable, tags, manifest.time),)
+
+
+@functools.lru_cache(maxsize=256)
+def _decode_tag(tag: str) -> tuple[StoredGap, ...]:
+    """Decode the result of `gaps_tag`, ignoring fields that later versions have added.
+
+    The result is cached because every backup has the same tag for as long as a gap lasts.
+    """
+    gaps = []
+    for row in json.loads(base64.b64decode(tag)):
+        known_fields = {name: row[name] for name in row if name in StoredGap.__slots__}
+        gaps.append(StoredGap(**known_fields))
+    return tuple(gaps)
+
+
+def accepted_ids(snapshots: Iterable[Snapshot]) -> frozenset[str]:
+    """Return the ids of the gaps that a person has accepted, from the ``accepted`` records."""
+    return split_ids(record.tags.settles for record in snapshots if record.tags.type == SnapshotType.ACCEPTED)
+
+
+def split_ids(texts: Iterable[str]) -> frozenset[str]:
+    """Return all ids in tag values of the form ``id1+id2``."""
+    ids: set[str] = set()
+    for text in texts:
+        ids.update(text.split("+"))
+    return frozenset(ids)
+
+
+def digest(*texts: str) -> str:
+    """Return a stable hash of the texts, as 16 hexadecimal digits."""
+    return hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:16]
+
+
+def truncate_text(text: str, max_bytes: int) -> str:
+    """Escape unprintable characters and truncate the text to `max_bytes`, marking a cut with an ellipsis."""
+    data = "".join(_escape_unprintable(character) for character in text).encode()
+    ellipsis = "…" if len(data) > max_bytes else ""
+    return data[:max_bytes].decode(errors="ignore") + ellipsis
+
+
+def _escape_unprintable(character: str) -> str:
+    if character.isprintable() or character == "\n":
+        return character
+    return ascii(character).strip("'")

@@ -1,0 +1,73 @@
+"""Identify a cluster by identifiers that only it has.
+
+Names are not sufficient: two clusters, such as staging and production, can have the same name and use the
+same repository. One identifier that matches is enough, because some of them change: pg_upgrade creates a new
+system identifier, and a resource that is created again has a new UID.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from urllib.parse import parse_qsl, urlencode
+
+from hasteward.domain.reading import Known, Reading, Unread
+
+_NOT_REPORTED: Reading[bool] = Unread("the engine does not report it")
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """The result of the hook `identify`.
+
+    `identifiers` maps kinds in words with hyphens (``system-identifier``) to values; none is a secret, and no
+    other cluster has the same value. `data` is whether the server holds user data; it is Unread if the server
+    could not be asked.
+    """
+
+    identifiers: Mapping[str, str] = field(default_factory=dict)
+    data: Reading[bool] = _NOT_REPORTED
+
+    @property
+    def empty(self) -> bool:
+        """Whether the server is proven to hold no user data."""
+        return isinstance(self.data, Known) and not self.data.value
+
+
+class IdentityMatch(StrEnum):
+    """How the identifiers of a snapshot relate to those of a cluster."""
+
+    #: this cluster: all identifiers that both have are equal
+    SAME = "same"
+    #: some are equal and some differ: this cluster before a change, or a copy of it
+    CHANGED = "changed"
+    #: another cluster
+    OTHER = "other"
+    #: they have no kind of identifier in common
+    UNKNOWN = "unknown"
+
+
+def match_identity(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> IdentityMatch:
+    """Return whether a snapshot belongs to a cluster, judged by the kinds of identifier that both have."""
+    matches = [cluster[kind] == snapshot[kind] for kind in cluster.keys() & snapshot.keys()]
+    if not matches:
+        return IdentityMatch.UNKNOWN
+    if all(matches):
+        return IdentityMatch.SAME
+    return IdentityMatch.CHANGED if any(matches) else IdentityMatch.OTHER
+
+
+def to_tag(identifiers: Mapping[str, str]) -> str:
+    """Encode the identifiers as the value of a tag, which must not contain a comma."""
+    return urlencode(sorted(identifiers.items()))
+
+
+def from_tag(value: str) -> dict[str, str]:
+    """Decode the value of an `identity` tag into identifiers by kind. This reverses `to_tag`."""
+    return dict(parse_qsl(value))
+
+
+def describe(identifiers: Mapping[str, str]) -> str:
+    """Format the identifiers for a message: ``system identifier 7385...``."""
+    return ", ".join(f"{kind.replace('-', ' ')} {value}" for kind, value in sorted(identifiers.items()))

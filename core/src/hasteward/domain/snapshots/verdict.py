@@ -1,0 +1,41 @@
+"""The result of a restore drill of a snapshot.
+
+A verdict is stored as a small snapshot, and is read from its tags. It refers to the trees of the data and of
+the manifest, because a copy to another repository keeps trees, but not ids.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+
+class VerdictResult(StrEnum):
+    """The result of a restore test.
+
+    `SEALED` means that the data loads, but cannot be compared without the unseal keys.
+    """
+
+    VERIFIED = "verified"
+    SEALED = "sealed"
+    DIFFERS = "differs"
+
+
+@dataclass(frozen=True, slots=True)
+class DrillVerdict:
+    """The stored result of a restore test. `seconds` is how long the restore took, without the comparison."""
+
+    result: VerdictResult
+    time: datetime
+    seconds: float
+
+
+def verdict_subject(tree: str, manifest_tree: str) -> str:
+    """Return the value of the tag that says which snapshot a verdict is about."""
+    return f"{tree}-{manifest_tree}"
+
+
+def verdict_path(path: str) -> str:
+    """Return the path of the verdict on a data snapshot."""
+    return f"{path}.verdict.json"

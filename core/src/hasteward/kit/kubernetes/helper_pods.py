@@ -1,0 +1,526 @@
+"""Helper pods, which mount the volumes of a stopped member to read or repair its files.
+
+Volumes are mounted read-only unless a `Mount` says otherwise. The pod has no labels that the database's own
+objects select, no API permissions, and a deadline after which Kubernetes ends it. `helper_pod` deletes the
+pod at the end of a ``with`` block; `start_helper` leaves it running for later acts of a repair.
+
+If the pod cannot be scheduled, the error comes after a minute instead of the whole timeout. Sidecar injection
+by service meshes is disabled, because a sidecar would keep the pod running.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, RunFailed
+from hasteward.domain.events import PhaseStarted, Warned
+from hasteward.kit.kubernetes.admission import Provisions, create_pod, create_pod_if_room
+from hasteward.kit.kubernetes.lease import holder_of, is_dead_here
+from hasteward.ports.context import EngineContext
+from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
+from hasteward.streams.wrapper import READ_MARK, STREAM_MARK
+
+#: tell the service meshes Istio and Linkerd to leave a pod alone
+NO_SIDECAR_LABELS = {"sidecar.istio.io/inject": "false"}
+NO_SIDECAR_ANNOTATIONS = {**NO_SIDECAR_LABELS, "linkerd.io/inject": "disabled"}
+_CONTAINER = "helper"
+_POLL_SECONDS = 0.5
+_DELETE_ATTEMPTS = 5
+#: how long a pod may be Unschedulable: its volume may still be provisioned, or a node may get free capacity
+_SCHEDULING_SECONDS = 60.0
+_LABELS = {"app.kubernetes.io/managed-by": "hasteward"}
+_RUN = "hasteward.prplanit.com/run"
+#: the process that created the pod: on the same machine one can check whether it is alive
+_HOLDER = "hasteward.prplanit.com/holder"
+#: names of the helper pods that this process is using; a process can have several runs
+_IN_USE: set[str] = set()
+_ENDED = frozenset({"Failed", "Succeeded"})
+# Sleeps $1 seconds between checks and exits after ten checks in a row without a stream of ours in the pod.
+# POSIX sh and /proc only. The brackets keep grep from matching its own command line. A stream's mark is
+# followed by "-" and a digest, a read's by ":".
+_STREAM_PATTERNS = " ".join(f"-e '[{mark[0]}]{mark[1:]}[-:]'" for mark in (STREAM_MARK, READ_MARK))
+_EXIT_WHEN_IDLE = f"""
+i=0
+while [ "$i" -lt 10 ]; do
+  sleep "$1"
+  if grep -qs {_STREAM_PATTERNS} /proc/[0-9]*/cmdline; then i=0; else i=$((i + 1)); fi
+done
+"""
+#: reasons of a waiting container that do not resolve by themselves
+_PERMANENT = frozenset(
+    {
+        "ErrImagePull",
+        "ImagePullBackOff",
+        "InvalidImageName",
+        "CreateContainerConfigError",
+        "CreateContainerError",
+    }
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Mount:
+    """A PersistentVolumeClaim and where it is mounted."""
+
+    claim: str
+    path: str
+    read_only: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class SecretMount:
+    """Keys of a Secret, mounted as files.
+
+    The kubelet reads the keys, so hasteward needs no permission to read the Secret.
+    """
+
+    secret: str
+    path: str
+    keys: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Scratch:
+    """A temporary directory of `size` bytes that is deleted with the pod.
+
+    It is on the node's disk. If `claim` is True, it has a PVC of its own instead, of `storage_class` or the
+    default class.
+    """
+
+    path: str
+    size: int
+    claim: bool = False
+    storage_class: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Helper:
+    """The specification of a helper pod.
+
+    `node` is the node that the volumes are attached to, "" if they are not attached. `user` and `group` run
+    the container and must be able to read the database's files; None leaves them to the platform (OpenShift
+    assigns them). `fs_group` owns the files of Secrets; None means `group`. `account` is the ServiceAccount.
+
+    `seconds` is the pod's deadline; Kubernetes ends it then, even if hasteward is dead. `idle` ends it
+    earlier, after so many seconds without a stream of ours, so that the pod of a dead run does not occupy its
+    volumes until the deadline.
+
+    `labels` are for network policies and MUST NOT match a selector of the database's Services. `cluster` is
+    recorded in labels, so that a later run finds the pod if this one dies. `scratch` are the only writable
+    directories, apart from writable mounts. `environment` MUST NOT hold a secret.
+
+    `provisions` are the member's resources. A pod with a writable mount takes the member's place and gets
+    them in full. Any other pod gets the member's limits, requests little, and is reduced to fit a quota.
+    """
+
+    name: str
+    image: str
+    mounts: tuple[Mount, ...]
+    node: str = ""
+    user: int | None = 0
+    group: int | None = 0
+    account: str = ""
+    seconds: int = 600
+    scratch: tuple[Scratch, ...] = ()
+    #: shown as progress when the pod starts; "" describes reading the first mount
+    purpose: str = ""
+    pull_secrets: tuple[str, ...] = ()
+    tolerations: tuple[Mapping[str, Any], ...] = field(default=())
+    secrets: tuple[SecretMount, ...] = ()
+    labels: Mapping[str, str] = field(default_factory=dict)
+    cluster: ClusterRef | None = None
+    idle: int = 0
+    fs_group: int | None = None
+    environment: Mapping[str, str] = field(default_factory=dict)
+    provisions: Provisions = field(default_factory=Provisions)
+    #: an entry for the pod's ownerReferences
+    owner: Mapping[str, str] | None = None
+
+
+def _volumes(helper: Helper) -> tuple[list[Json], list[Json]]:
+    """Return the pod's ``volumes`` and the container's ``volumeMounts``.
+
+    They cover the helper's PVCs, Secrets, scratch directories and extension images.
+    """
+    volumes: list[Json] = []
+    mounts: list[Json] = []
+    for number, mount in enumerate(helper.mounts):
+        claim = {"claimName": mount.claim, "readOnly": mount.read_only}
+        volumes.append({"name": f"v{number}", "persistentVolumeClaim": claim})
+        mounts.append({"name": f"v{number}", "mountPath": mount.path, "readOnly": mount.read_only})
+    for number, secret in enumerate(helper.secrets):
+        items = [{"key": key, "path": key} for key in secret.keys]
+        # database clients refuse a private key that others can read
+        source = {"secretName": secret.secret, "items": items, "defaultMode": 0o400}
+        volumes.append({"name": f"s{number}", "secret": source})
+        mounts.append({"name": f"s{number}", "mountPath": secret.path, "readOnly": True})
+    for number, scratch in enumerate(helper.scratch):
+        if scratch.claim:
+            volumes.append({"name": f"e{number}", "ephemeral": _ephemeral_volume(scratch)})
+        else:
+            volumes.append({"name": f"e{number}", "emptyDir": {"sizeLimit": str(scratch.size)}})
+        mounts.append({"name": f"e{number}", "mountPath": scratch.path})
+    for number, (image, image_mount) in enumerate(helper.provisions.images):
+        volumes.append({"name": f"i{number}", "image": dict(image)})
+        mounts.append({**image_mount, "name": f"i{number}"})
+    return volumes, mounts
+
+
+def _ephemeral_volume(scratch: Scratch) -> Json:
+    """Return a generic ephemeral volume: Kubernetes creates and deletes its PVC together with the pod."""
+    spec: Json = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": str(scratch.size)}}}
+    if scratch.storage_class:
+        spec["storageClassName"] = scratch.storage_class
+    return {"volumeClaimTemplate": {"metadata": {"labels": dict(_LABELS)}, "spec": spec}}
+
+
+def _command(helper: Helper) -> list[str]:
+    """Return the container's command, which only keeps the pod alive until it is idle or its time is up."""
+    if helper.idle:
+        check_interval = max(1, helper.idle // 10)  # the script exits after ten idle checks
+        return ["sh", "-c", _EXIT_WHEN_IDLE, "sh", str(check_interval)]
+    return ["sleep", str(helper.seconds)]
+
+
+def _node_affinity(node: str) -> Json:
+    """Return the node affinity that pins a pod to `node`.
+
+    It matches the node's name, because the label `kubernetes.io/hostname` can differ from the name.
+    """
+    field = {"key": "metadata.name", "operator": "In", "values": [node]}
+    terms = [{"matchFields": [field]}]
+    return {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+
+
+def _container(helper: Helper, mounts: list[Json]) -> Json:
+    """Return the spec of the helper pod's only container."""
+    container: Json = {
+        "name": _CONTAINER,
+        "image": helper.image,
+        "command": _command(helper),
+        "securityContext": _security_context(helper),
+        "volumeMounts": mounts,
+    }
+    environment = {}
+    if helper.provisions.library_path:
+        environment["LD_LIBRARY_PATH"] = helper.provisions.library_path
+    environment.update(helper.environment)
+    if environment:
+        container["env"] = [{"name": name, "value": value} for name, value in environment.items()]
+    is_read_only = all(mount.read_only for mount in helper.mounts)
+    resources = helper.provisions.resources(beside=is_read_only)
+    sizes_on_node = [scratch.size for scratch in helper.scratch if not scratch.claim]
+    if sizes_on_node:
+        # With a request, the scheduler picks a node with enough space, or reports that there is none.
+        for side in ("requests", "limits"):
+            resources.setdefault(side, {})["ephemeral-storage"] = str(sum(sizes_on_node))
+    if resources:
+        container["resources"] = resources
+    return container
+
+
+def _security_context(helper: Helper) -> Json:
+    """Return the container's unprivileged security context. An id of None is left to the platform."""
+    ids: Json = {}
+    if helper.user is not None:
+        ids["runAsUser"] = helper.user
+    if helper.group is not None:
+        ids["runAsGroup"] = helper.group
+    return {
+        **ids,
+        "runAsNonRoot": helper.user != 0,
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"},
+    }
+
+
+def _metadata(namespace: str, helper: Helper, run: str) -> Json:
+    """Return the pod's metadata. Its labels and annotations let a later run find an abandoned pod."""
+    labels = dict(helper.labels)
+    if helper.cluster is not None:
+        labels.update(_cluster_labels(helper.cluster))
+    metadata: Json = {
+        "name": helper.name,
+        "namespace": namespace,
+        "labels": labels | _LABELS | NO_SIDECAR_LABELS,
+        "annotations": {**NO_SIDECAR_ANNOTATIONS, _RUN: run, _HOLDER: holder_of(run)},
+    }
+    if helper.owner:
+        metadata["ownerReferences"] = [dict(helper.owner)]
+    return metadata
+
+
+def manifest(namespace: str, helper: Helper, run: str) -> Json:
+    """Return the Kubernetes manifest of a helper pod, for `start_helper` and `MANIFEST`.
+
+    The manifest contains no secrets.
+    """
+    volumes, mounts = _volumes(helper)
+    spec: Json = {
+        "restartPolicy": "Never",
+        "activeDeadlineSeconds": helper.seconds,
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "containers": [_container(helper, mounts)],
+        "volumes": volumes,
+    }
+    fs_group = helper.group if helper.fs_group is None else helper.fs_group
+    has_new_volume = any(scratch.claim for scratch in helper.scratch)
+    if (helper.secrets or has_new_volume) and fs_group is not None:
+        # files of a Secret and new volumes belong to root; the group gives the database's user access
+        spec["securityContext"] = {"fsGroup": fs_group, "fsGroupChangePolicy": "OnRootMismatch"}
+    if helper.node:
+        spec["affinity"] = {"nodeAffinity": _node_affinity(helper.node)}
+    if helper.account:
+        spec["serviceAccountName"] = helper.account
+    if helper.pull_secrets:
+        spec["imagePullSecrets"] = [{"name": name} for name in helper.pull_secrets]
+    if helper.tolerations:
+        spec["tolerations"] = [dict(toleration) for toleration in helper.tolerations]
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": _metadata(namespace, helper, run),
+        "spec": spec,
+    }
+
+
+@contextlib.contextmanager
+def helper_pod(context: EngineContext, namespace: str, helper: Helper) -> Iterator[PodRef]:
+    """Run a helper pod for the duration of the block.
+
+    Raises RunFailed with the scheduler's or kubelet's message if the pod cannot start, and Refused if it is
+    not admitted.
+    """
+    with helper_pods(context, namespace, [helper]) as (pod,):
+        if isinstance(pod, HastewardError):
+            raise pod
+        assert pod is not None  # noqa: S101  the first pod waits for room
+        yield pod
+
+
+@contextlib.contextmanager
+def helper_pods(
+    context: EngineContext, namespace: str, helpers: Sequence[Helper]
+) -> Iterator[list[PodRef | HastewardError | None]]:
+    """Run several helper pods side by side for the duration of the block.
+
+    Yields one item for each helper: the running pod, or the error that kept it from starting. The item is
+    None if the pod does not fit into a quota or onto a node beside the first pod; try that pod again after
+    the block.
+    """
+    with contextlib.ExitStack() as cleanup:
+        pods: list[PodRef | HastewardError | None] = []
+        for helper in helpers:
+            cleanup.callback(_remove, context, namespace, helper.name)
+            cleanup.callback(_IN_USE.discard, helper.name)
+            _IN_USE.add(helper.name)
+            pods.append(_create(context, namespace, helper, first=not pods))
+        for index, pod in enumerate(pods):
+            if isinstance(pod, PodRef):
+                pods[index] = _await_start(context, pod, first=index == 0)
+        yield pods
+
+
+def _create(
+    context: EngineContext, namespace: str, helper: Helper, *, first: bool
+) -> PodRef | HastewardError | None:
+    """Create one pod of a group, and return the pod or the error.
+
+    The `first` pod waits for room in the quota. For any other pod, None is returned if it is not admitted
+    now.
+    """
+    purpose = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
+    context.reporter.emit(PhaseStarted("triage", purpose))
+    body = manifest(namespace, helper, context.run.id)
+    try:
+        if first:
+            create_pod(context, namespace, body)
+        elif not create_pod_if_room(context, namespace, body):
+            return None
+    except HastewardError as error:
+        return error
+    return PodRef(namespace, helper.name, _CONTAINER)
+
+
+def _await_start(context: EngineContext, pod: PodRef, *, first: bool) -> PodRef | HastewardError | None:
+    """Wait until one pod of a group is running, and return the pod or the error.
+
+    Only the `first` pod waits to be scheduled. For any other pod, None is returned if no node has room now.
+    """
+    try:
+        if not first:
+            status = context.kubernetes.get(PODS, pod.namespace, pod.name).get("status") or {}
+            if _unschedulable_reason(status):
+                return None
+        _wait_until_running(context, pod.namespace, pod.name)
+    except HastewardError as error:
+        return error
+    return pod
+
+
+def start_helper(context: EngineContext, namespace: str, body: Json) -> PodRef:
+    """Start the helper pod that `body` (of `manifest`) describes, unless it is running already.
+
+    It runs until `end_helper` or its deadline. Raises RunFailed if it cannot start.
+    """
+    name = str(body["metadata"]["name"])
+    phase = _phase(context, namespace, name)
+    if phase in _ENDED:
+        end_helper(context, namespace, name)
+        phase = None
+    if phase is None:
+        create_pod(context, namespace, body)
+    _wait_until_running(context, namespace, name)
+    return PodRef(namespace, name, _CONTAINER)
+
+
+def end_helper(context: EngineContext, namespace: str, name: str) -> None:
+    """Delete a helper pod, and wait until it is gone and has released its volumes.
+
+    Raises RunFailed after a timeout.
+    """
+    deadline = context.clock.monotonic() + context.tuning.delete_seconds
+    with contextlib.suppress(ApiNotFound):
+        context.kubernetes.delete(PODS, namespace, name)
+    while _phase(context, namespace, name) is not None:
+        if context.clock.monotonic() >= deadline:
+            raise RunFailed(
+                f"helper pod {name} was not deleted in time",
+                hint=f"kubectl delete pod {name} -n {namespace}",
+                code="helper.left",
+            )
+        context.clock.sleep(_POLL_SECONDS)
+
+
+def is_helper(body: Mapping[str, Any]) -> bool:
+    """Return whether a pod is a helper pod of hasteward."""
+    labels = (body.get("metadata") or {}).get("labels") or {}
+    return all(labels.get(key) == value for key, value in _LABELS.items())
+
+
+def abandoned_helpers(context: EngineContext, cluster: ClusterRef) -> list[str]:
+    """Return the names of the helper pods that dead runs have left on `cluster`.
+
+    Every ended pod counts, because it stays until somebody deletes it. A running pod may belong to a triage,
+    which holds no Lease. So it counts only if its creator is known to be dead and it mounts a PVC; other
+    running pods end by themselves.
+    """
+    labels = _LABELS | _cluster_labels(cluster)
+    selector = ",".join(f"{key}={value}" for key, value in labels.items())
+    names = []
+    for body in context.kubernetes.list(PODS, cluster.namespace, labels=selector):
+        annotations = body["metadata"].get("annotations") or {}
+        if annotations.get(_RUN) == context.run.id:
+            continue
+        has_ended = (body.get("status") or {}).get("phase") in _ENDED
+        if has_ended or (_mounts_pvc(body) and _is_abandoned(body)):
+            names.append(str(body["metadata"]["name"]))
+    return names
+
+
+def _is_abandoned(body: Json) -> bool:
+    """Return whether the process that created a helper pod is dead, or is this process and is done with it.
+
+    A pod without the holder annotation was created by version 0.1.0, and counts as abandoned.
+    """
+    annotations = body["metadata"].get("annotations") or {}
+    holder = str(annotations.get(_HOLDER) or "")
+    # A holder is "run=ID", followed by the words that identify the process.
+    _, _, creator = holder.partition(" ")
+    _, _, this_process = holder_of("").partition(" ")
+    if creator == this_process:
+        return body["metadata"]["name"] not in _IN_USE
+    return not holder or is_dead_here(holder)
+
+
+def _mounts_pvc(body: Json) -> bool:
+    volumes = body["spec"].get("volumes") or ()
+    return any("persistentVolumeClaim" in volume or "ephemeral" in volume for volume in volumes)
+
+
+def _cluster_labels(cluster: ClusterRef) -> dict[str, str]:
+    return {
+        "hasteward.prplanit.com/engine": cluster.engine,
+        "hasteward.prplanit.com/cluster": cluster.name,
+    }
+
+
+def _phase(context: EngineContext, namespace: str, name: str) -> str | None:
+    """Return the pod's phase; None if it does not exist."""
+    try:
+        pod = context.kubernetes.get(PODS, namespace, name)
+    except ApiNotFound:
+        return None
+    return str((pod.get("status") or {}).get("phase") or "Pending")
+
+
+def _wait_until_running(context: EngineContext, namespace: str, name: str) -> None:
+    """Poll a helper pod until it is running. Raise RunFailed if it cannot start, or takes too long.
+
+    An unschedulable pod gets a grace period, because its volume may still be being provisioned.
+    """
+    begun = context.clock.monotonic()
+    deadline = begun + context.tuning.delete_seconds
+    while True:
+        pod = context.kubernetes.get(PODS, namespace, name)
+        status = pod.get("status") or {}
+        if status.get("phase") == "Running":
+            return
+        reason = _failure_reason(status)
+        if not reason and context.clock.monotonic() - begun >= _SCHEDULING_SECONDS:
+            reason = _unschedulable_reason(status)
+        if reason:
+            raise RunFailed(f"the helper pod {name} cannot run: {reason}", code="helper.failed")
+        if context.clock.monotonic() >= deadline:
+            text = f"the helper pod {name} was not running after {context.tuning.delete_seconds:.0f} s"
+            raise RunFailed(text, hint="--delete-timeout gives it more time", code="helper.slow")
+        context.clock.sleep(_POLL_SECONDS)
+
+
+def _failure_reason(status: Mapping[str, Any]) -> str:
+    """Return why a pod with this status will never start, or "" if it still may."""
+    if status.get("phase") in _ENDED:
+        return str(status.get("message") or status.get("reason") or f"it is {status['phase']}")
+    for container in status.get("containerStatuses") or ():
+        waiting = (container.get("state") or {}).get("waiting") or {}
+        if waiting.get("reason") in _PERMANENT:
+            return f"{waiting['reason']}: {waiting.get('message') or 'no message'}"
+    return ""
+
+
+def _unschedulable_reason(status: Mapping[str, Any]) -> str:
+    """Return the scheduler's reason why no node takes the pod, or "" if the pod is not unschedulable.
+
+    A new pod can be in this state until its volume is provisioned.
+    """
+    for condition in status.get("conditions") or ():
+        if condition.get("type") == "PodScheduled" and condition.get("reason") == "Unschedulable":
+            return str(condition.get("message") or "it is unschedulable")
+    return ""
+
+
+def _remove(context: EngineContext, namespace: str, name: str) -> None:
+    """Delete a helper pod, with retries. If all attempts fail, only warn: the pod ends at its deadline."""
+    for attempt in range(1, _DELETE_ATTEMPTS + 1):
+        try:
+            context.kubernetes.delete(PODS, namespace, name)
+        except ApiNotFound:
+            return
+        except HastewardError as error:
+            if attempt == _DELETE_ATTEMPTS:
+                text = (
+                    f"the helper pod {name} could not be deleted ({error.message}); it ends at its deadline"
+                )
+                context.reporter.emit(Warned("helper.left", text))
+                return
+            context.clock.sleep(_POLL_SECONDS * attempt)
+        else:
+            return

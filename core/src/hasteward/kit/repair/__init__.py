@@ -1,0 +1,1 @@
+"""Execute the acts of a repair, record them in its journal, and find interrupted runs."""

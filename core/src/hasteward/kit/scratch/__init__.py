@@ -1,0 +1,1 @@
+"""Scratch servers for restore tests and recoveries: their folders and pods, and their clean-up."""

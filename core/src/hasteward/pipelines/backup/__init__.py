@@ -1,0 +1,1 @@
+"""Back up a cluster or a member, and compare the new backup with the previous backups."""

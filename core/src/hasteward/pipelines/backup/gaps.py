@@ -1,0 +1,353 @@
+"""Collect the gaps of a new backup, and compare it with the earlier ones."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import cached_property
+from typing import NamedTuple
+
+from hasteward.domain.backups.contents import backup_contains, databases_in
+from hasteward.domain.backups.size_check import has_shrunk
+from hasteward.domain.backups.sizes import TOTAL, sizes_of
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.events import Event, Gap, Warned
+from hasteward.domain.snapshots.gaps import (
+    INCOMPLETE,
+    MORE_GAPS,
+    NOT_COMPARED,
+    SHRUNK,
+    BackupGap,
+    StoredGap,
+    accepted_ids,
+    digest,
+    incomplete_gap,
+    new_gap,
+)
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.pins import Pin
+from hasteward.domain.snapshots.tags import selection_of
+from hasteward.domain.units import counted, some_of
+from hasteward.pipelines.backup.pins import pins_for_closed_gaps, pins_for_losses, record_pin
+from hasteward.pipelines.backup.previous_backups import EarlierBackups
+from hasteward.pipelines.backup.size_check import SizeCheck
+from hasteward.pipelines.snapshots.manifests import ManifestCache, ManifestReader
+from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
+from hasteward.ports.context import EngineContext, RestoreSource
+from hasteward.ports.repository import Repository
+
+#: The maximum number of gaps that are stored by name. Their tag has to fit into one argument of restic
+_MAX_NAMED_GAPS = 20
+
+
+@dataclass(frozen=True, slots=True)
+class Baseline:
+    """What the caller already knows about the earlier backups, which can save listing them.
+
+    `usual_size` is their size, and `last` the fingerprint `BackupComparison.baseline` of the last backup. If
+    the new backup agrees with both and has no gap, the repository is not listed. An alert is always based on
+    the listing, never on these values. `accepted` are ids of gaps, and `may_shrink` are patterns for the
+    parts that raise no alert.
+    """
+
+    usual_size: int | None = None
+    last: str = ""
+    accepted: tuple[str, ...] = ()
+    may_shrink: tuple[str, ...] = ()
+    cache: ManifestCache | None = None
+
+
+class _LastGoodBackup(NamedTuple):
+    """The last backup without a certain gap, if any, and whether it has the data that is now missing."""
+
+    entry: SnapshotEntry | None
+    has_data: bool
+
+
+class BackupComparison:
+    """The comparison of a new backup with the earlier backups.
+
+    During the dump it is the engine's reporter, and collects the gaps. Afterwards `conclude` sets the
+    results: `stored`, `gaps`, `dropped` and `baseline`.
+    """
+
+    def __init__(
+        self,
+        context: EngineContext,
+        repository: Repository,
+        known: Baseline,
+        *,
+        tags: SnapshotTags,
+        path: str,
+        time: datetime,
+    ) -> None:
+        self._context = context
+        self._repository = repository
+        self._known = known
+        self._tags = tags
+        self._path = path
+        self._time = time
+        #: the repository's snapshots if they had to be listed, otherwise empty
+        self.seen: Sequence[Snapshot] = ()
+        self._reported: dict[tuple[str, str], Gap] = {}
+        self._manifests = ManifestReader(repository, known.cache)
+        self._size = 0
+        self._pins: list[Pin] = []
+        self.stored: list[StoredGap] = []
+        self.gaps: tuple[BackupGap, ...] = ()
+        self.dropped: tuple[str, ...] = ()
+        self.baseline = ""
+
+    def emit(self, event: Event) -> None:
+        """Pass an event on to the run's reporter, and collect it if it is a gap.
+
+        A gap is passed on only once, as a plain warning, which every release understands.
+        """
+        if not isinstance(event, Gap):
+            self._context.reporter.emit(event)
+        elif (event.code, event.subject) not in self._reported:
+            self._reported[event.code, event.subject] = event
+            self._context.reporter.emit(Warned(event.code, event.text))
+
+    def __getattr__(self, name: str) -> object:
+        """Delegate to the run's reporter, because an engine may use more of it than `emit`."""
+        return getattr(self._context.reporter, name)
+
+    @cached_property
+    def listed(self) -> Sequence[Snapshot] | None:
+        """The repository's snapshots, or None if they cannot be listed.
+
+        That failure must not fail the new backup, so it is recorded as a gap.
+        """
+        try:
+            self.seen = self._repository.snapshots()
+        except HastewardError as error:
+            text = "the backup could not be compared with earlier ones"
+            self.emit(Warned(NOT_COMPARED, f"{text}: {error.message}"))
+            self._reported[NOT_COMPARED, ""] = Gap(NOT_COMPARED, text, hint="make another backup")
+            return None
+        return self.seen
+
+    def take_listing(self, listed: Sequence[Snapshot]) -> None:
+        """Use a newer listing that the caller has made anyway, because a prune may have run in between."""
+        self.listed = listed
+        self.seen = listed
+        with suppress(AttributeError):
+            del self._earlier  # Clears the cached property, if it was computed.
+
+    @cached_property
+    def _earlier(self) -> EarlierBackups:
+        """The earlier backups. The first use lists the repository."""
+        return EarlierBackups(
+            self.listed or (),
+            tags=self._tags,
+            path=self._path,
+            time=self._time,
+            accepted=self._known.accepted,
+            manifests=self._manifests,
+        )
+
+    def expected(self) -> Collection[str]:
+        """Return the databases that should exist according to earlier backups (`DumpOptions.expected`)."""
+        return self._earlier.expected()
+
+    def previous(self) -> RestoreSource | None:
+        """Return the last comparable backup for the engine to read, or None (`DumpOptions.previous`)."""
+        entry = self._earlier.first_readable(self._earlier.comparable)
+        manifest = self._earlier.manifest(entry) if entry else None
+        if entry is None or manifest is None:
+            return None
+        source_type = StoredTree if entry.snapshot.is_tree else StoredSections
+        return source_type(self._context, self._repository, entry.snapshot, lambda: manifest)
+
+    def conclude(self, manifest: Manifest, incomplete: str, may_shrink: Collection[str]) -> None:
+        """Compare the finished dump with the earlier backups, and set the gaps, pins and dropped databases.
+
+        The repository is not listed if the dump agrees with the caller's `Baseline` and has no gap.
+        `incomplete` is the snapshot's tag of that name, and `may_shrink` is as in `DumpProof`.
+        """
+        known = self._known
+        self._size = manifest.size
+        sizes = sizes_of(manifest)
+        databases = databases_in(manifest.catalog)
+        self._reported |= {(INCOMPLETE, name): incomplete_gap(name) for name in selection_of(incomplete)}
+        self.baseline = digest(sizes.fingerprint, *sorted(databases or ()))
+        is_usual = known.usual_size is not None and not has_shrunk(manifest.size, known.usual_size)
+        if is_usual and known.last in {"", self.baseline} and not self._reported:
+            return
+        earlier = self._earlier
+        existing = None
+        if databases is not None:
+            existing = databases | {gap.database for gap in self._reported.values()}
+            if self._tags.type == SnapshotType.BACKUP:
+                self.dropped = tuple(sorted(earlier.expected() - existing))
+        check = SizeCheck(
+            earlier,
+            sizes,
+            is_tree=bool(manifest.tree),
+            existing=existing,
+            explained={*selection_of(incomplete), *self._paths_with_new_gap(sizes.paths)},
+            may_shrink=(*known.may_shrink, *may_shrink),
+        )
+        size_gaps = check.gaps()
+        reported_gaps = list(self._gaps_with_history(databases))
+        self.stored = size_gaps + self._limit_gaps(reported_gaps)
+        if self._tags.type == SnapshotType.BACKUP:
+            self._pins += pins_for_losses(earlier, sizes, self.stored)
+            self._pins += pins_for_closed_gaps(earlier, self.stored)
+        by_run = {entry.snapshot.tags.run: entry.snapshot for entry in earlier.named if not entry.damaged}
+        self.gaps = tuple(
+            gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection) for gap in self.stored
+        )
+        if self.stored:
+            self.baseline = "gaps"  # Matches no fingerprint, so the next backup is compared too.
+
+    def _paths_with_new_gap(self, paths: Collection[str]) -> set[str]:
+        """Return the paths in which the engine has just found data to be missing.
+
+        The size check skips these paths, because one alert for a loss is enough.
+        """
+        lasting = self._earlier.open_gaps()
+        new = [
+            gap
+            for gap in self._reported.values()
+            if gap.missing and digest(gap.code, gap.subject) not in lasting
+        ]
+        return {path for path in paths if any(gap.subject.startswith(f"{path}/") for gap in new)}
+
+    def record_pins(self) -> None:
+        """Store the pins that keep a prune from removing the last backups with the lost data.
+
+        Call this before the new backup is saved: from then on, it can displace the backups that it pins.
+        """
+        for pin in self._pins:
+            record_pin(self._repository, self._earlier, pin, self._context.tuning.stall_seconds)
+
+    @property
+    def shrunk_from(self) -> int | None:
+        """The usual size if the whole backup has collapsed, otherwise None."""
+        return next((gap.usual for gap in self.stored if gap.usual and gap.subject == TOTAL), None)
+
+    def finish(self) -> None:
+        """After the backup is saved, warn of dropped and shrunk data, and record newly accepted gaps."""
+        if self.dropped:
+            text = f"database {some_of(self.dropped)} has been dropped since the last backup"
+            self.emit(Warned("backup.dropped", f"{text}; the earlier backups have it until they are pruned"))
+        if self.shrunk_from:
+            text = f"the backup has {self._size} bytes, but {self.shrunk_from} are usual"
+            self.emit(Warned("backup.shrunk", text))
+        for gap in self.stored:
+            if gap.code == SHRUNK and gap.subject != TOTAL:
+                self.emit(Warned(SHRUNK, gap.text))
+        if self.seen:
+            self._record_accepted_gaps()
+
+    def _record_accepted_gaps(self) -> None:
+        """Store the caller's acceptance of open gaps, unless the repository already has it."""
+        unrecorded = set(self._known.accepted) - accepted_ids(self.seen)
+        ids = unrecorded & {gap.id for gap in self._earlier.open_gaps().values()}
+        if ids:
+            cluster = ClusterRef(self._tags.engine, self._tags.namespace, self._tags.cluster)
+            try:
+                record_acceptance(
+                    self._repository, cluster, ids, self._time, self._context.tuning.stall_seconds
+                )
+            except HastewardError as error:
+                self.emit(Warned("accept.failed", f"the acceptance was not recorded: {error.message}"))
+
+    def _gaps_with_history(self, databases: frozenset[str] | None) -> Iterator[StoredGap]:
+        """Yield the reported gaps in their stored form, each with the last backup that did not have it.
+
+        A gap that was already open stays as it was first found, so that no prune can change it. `databases`
+        are the databases in the new backup, or None if the engine has none.
+        """
+        open_gaps = self._earlier.open_gaps()
+        candidates = self._earlier.distinct() if self._reported else []
+        for event in self._reported.values():
+            gap = new_gap(event, self._tags, self._time)
+            if self._tags.type != SnapshotType.BACKUP:
+                yield gap
+            elif original := open_gaps.get(gap.key):
+                yield replace(original, text=gap.text, hint=gap.hint)
+            else:
+                good = self._last_good_backup(event, gap.key, candidates, databases)
+                gap = new_gap(event, self._tags, self._time, good.entry.snapshot if good.entry else None)
+                # Without a listing, assume that the missing data was there before.
+                is_lost = event.missing and (good.has_data or self.listed is None)
+                yield replace(gap, lost=is_lost)
+
+    def _last_good_backup(
+        self, gap: Gap, key: str, backups: Sequence[SnapshotEntry], databases: frozenset[str] | None
+    ) -> _LastGoodBackup:
+        """Return the newest of `backups` without the new `gap`, and whether it has the data that is missing.
+
+        In doubt the backup is assumed to have the data, so that the loss is reported. `key` identifies the
+        gap across backups, and `databases` are the databases in the new backup.
+        """
+        earlier = self._earlier
+        lacks_database = (
+            gap.missing and gap.database and databases is not None and gap.database not in databases
+        )
+        if lacks_database:
+            for entry in backups:
+                may_have_it = gap.database in (earlier.databases(entry) or ()) or earlier.is_unreadable(entry)
+                if may_have_it and gap.database not in entry.snapshot.incomplete:
+                    return _LastGoodBackup(entry, has_data=True)
+        good = next((entry for entry in backups if self._is_free_of_gap(entry, gap, key)), None)
+        if good is None or lacks_database or not gap.missing:
+            return _LastGoodBackup(good, has_data=False)
+        if not gap.database:
+            return _LastGoodBackup(earlier.last_with_entry(gap.subject, good), has_data=True)
+        prefix = f"{gap.database}."
+        table = gap.subject.removeprefix(prefix) if gap.subject.startswith(prefix) else ""
+        manifest = earlier.manifest(good)
+        contained = backup_contains(manifest, [gap.database], table) if manifest else None
+        return _LastGoodBackup(good, has_data=contained is not False)
+
+    def _is_free_of_gap(self, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
+        """Return whether the earlier backup `entry` is known not to have `gap`, whose key is `key`.
+
+        That is unknown if the backup could not record such a gap, did not select the gap's subject, or
+        summarised some of its gaps.
+        """
+        earlier = self._earlier
+        would_record_it = entry.records_gaps or gap.code == INCOMPLETE
+        if not would_record_it or not earlier.covers(entry, gap):
+            return False
+        return not any(
+            other.key == key or other.code == MORE_GAPS or (other.lost and other.subject == gap.subject)
+            for other in earlier.gaps(entry)
+        )
+
+    def _limit_gaps(self, gaps: Sequence[StoredGap]) -> list[StoredGap]:
+        """Keep the 20 most serious gaps, and summarise the rest as one gap.
+
+        The summary counts as a new gap whenever the gaps in it change.
+        """
+        gaps = sorted(gaps, key=lambda gap: (gap.code != NOT_COMPARED, not gap.lost, gap.since, gap.subject))
+        rest = gaps[_MAX_NAMED_GAPS:]
+        if not rest:
+            return gaps
+        text = f"the backup has {counted(len(rest), 'more gap')}: {some_of([gap.subject for gap in rest])}"
+        event = Gap(
+            MORE_GAPS, text, digest(*sorted(gap.key for gap in rest)), hint="a backup's warnings name all"
+        )
+        summary = replace(new_gap(event, self._tags, self._time), subject="", lost=rest[0].lost)
+        summary = replace(summary, good_run=rest[0].good_run, good_time=rest[0].good_time)
+        return [*gaps[:_MAX_NAMED_GAPS], self._earlier.open_gaps().get(summary.key, summary)]
+
+
+def record_acceptance(
+    repository: Repository, cluster: ClusterRef, ids: Collection[str], time: datetime, stall_seconds: float
+) -> None:
+    """Record that the gaps with these ids are accepted. Nothing is removed or changed."""
+    name = f"{cluster.engine}/{cluster.namespace}/{cluster.name}"
+    tags = SnapshotTags("", "", "", SnapshotType.ACCEPTED, subject=name, settles="+".join(sorted(ids)))
+    with repository.save("hasteward/accepted.json", tags, time, stall_seconds=stall_seconds) as stream:
+        stream.write(json.dumps({"gaps": sorted(ids)}).encode())
+        stream.commit()

@@ -1,0 +1,201 @@
+"""The backups that precede a new backup, and what they contain."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable, Sequence
+from datetime import datetime
+from functools import cached_property
+
+from hasteward.domain.backups.contents import backups_to_probe, databases_in
+from hasteward.domain.backups.history import by_selection, last_compared, own_backups, was_compared
+from hasteward.domain.backups.size_check import NOISE_BYTES
+from hasteward.domain.backups.sizes import Sizes, path_of, sizes_of
+from hasteward.domain.events import Gap
+from hasteward.domain.snapshots.gaps import StoredGap, accepted_ids, stored_gaps
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags, entries
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import EXCLUDED, inclusions, selection_of
+from hasteward.pipelines.snapshots.manifests import ManifestReader
+
+#: The number of recent manifests that may be read. Older ones are only sampled: each read starts restic.
+_RECENT_MANIFESTS = 15
+#: the number of backups that are tried in search of a manifest that can be read
+MAX_MANIFEST_ATTEMPTS = 3
+
+
+class EarlierBackups:
+    """The proven backups that precede the new backup with these `tags`. All lists are newest first.
+
+    A backup that could not be compared with its own predecessors says nothing about gaps, so only
+    `whole_series` includes it.
+    """
+
+    def __init__(
+        self,
+        listed: Sequence[Snapshot],
+        *,
+        tags: SnapshotTags,
+        path: str,
+        time: datetime,
+        accepted: Collection[str],
+        manifests: ManifestReader,
+    ) -> None:
+        self.tags = tags
+        self.path = path
+        self.time = time
+        self.selected = Selection.of(selection_of(tags.selection))
+        self.accepted = {*accepted, *accepted_ids(listed)}
+        wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
+        proven = [entry for entry in entries(listed, time) if entry.proven and wanted.matches(entry.snapshot)]
+        own = own_backups(proven, tags.identity)
+        self.whole_series = by_selection(own).get(tags.selection, [])
+        #: the backups at the same path, including those of other clusters with the same name
+        self.named = [entry for entry in proven if was_compared(entry)]
+        #: the backups of this very cluster
+        self.own = [entry for entry in own if was_compared(entry)]
+        #: the backups of this cluster that have the same selection as the new backup
+        self.series = [entry for entry in self.whole_series if was_compared(entry)]
+        self._listed = {snapshot.id: snapshot for snapshot in listed}
+        self._manifests = manifests
+        sizes = [entry.snapshot.size for entry in self.own]
+        sample = [self.own[index] for index in backups_to_probe(sizes)]
+        worth_reading = self.own[:_RECENT_MANIFESTS] + self.series[:1] + sample
+        self._manifests_worth_reading = {entry.manifest_id for entry in worth_reading}
+
+    @cached_property
+    def comparable(self) -> list[SnapshotEntry]:
+        """The backups to compare the new backup with.
+
+        Normally these are its own series. If the selection has changed or the cluster was recreated, they
+        are the previous series.
+        """
+        selection = self.tags.selection
+        if not self.series:
+            for entry in self.own:
+                if self._is_continued(entry):
+                    selection = entry.snapshot.tags.selection
+                    break
+        return by_selection(self.own or self.named).get(selection, [])
+
+    def _is_continued(self, entry: SnapshotEntry) -> bool:
+        """Return whether the new backup continues the series of `entry`, although the selection differs.
+
+        It does if both are of the same scheduled job, or if the new backup includes everything that `entry`
+        included by name. If `entry` named nothing, the new backup must name nothing either.
+        """
+        job = self.tags.schedule_name
+        if job and job == entry.snapshot.tags.schedule_name:
+            return True
+        old = inclusions(entry.snapshot.selection)
+        new = inclusions(selection_of(self.tags.selection))
+        return old <= new if old else not new
+
+    def of_run(self, run: str) -> SnapshotEntry | None:
+        """Return the backup that the run with this id has made, or None if it is gone."""
+        return next((entry for entry in self.named if entry.snapshot.tags.run == run), None)
+
+    def first_readable(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry | None:
+        """Return the newest undamaged backup whose manifest can be read. Only the first few are tried."""
+        intact = [entry for entry in backups if not entry.damaged]
+        for entry in intact[:MAX_MANIFEST_ATTEMPTS]:
+            if self.manifest(entry):
+                return entry
+        return None
+
+    def sizes(self, entry: SnapshotEntry) -> Sizes:
+        """Return the sizes of a backup; only the total if its manifest cannot be read."""
+        manifest = self.manifest(entry)
+        return sizes_of(manifest) if manifest else Sizes(entry.snapshot.size or 0)
+
+    def last_with_entry(self, name: str, last: SnapshotEntry) -> SnapshotEntry:
+        """Return the last backup that still has the top-level file or folder `name`.
+
+        That is `last`, or an older pinned backup if `name` was already gone in `last`. If no backup is known
+        to have it, `last` is returned.
+        """
+        if path_of(name) not in self.sizes(last).paths:
+            return last
+        pinned = [entry for entry in self.comparable if entry.pins and entry.position < last.position]
+        for entry in (last, *pinned[:_RECENT_MANIFESTS]):
+            if self.sizes(entry).by_name.get(name, 0) > NOISE_BYTES:
+                return entry
+        return last
+
+    def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
+        """Return a backup's gaps as they are stored in the tags of its manifest."""
+        return stored_gaps(self._listed[entry.manifest_id])
+
+    def open_gaps(self) -> dict[str, StoredGap]:
+        """Return the gaps that were open before the new backup, by key.
+
+        These are the gaps of the last backup in its series, and of every other series of the cluster that
+        has a more recent backup.
+        """
+        open_gaps: dict[str, StoredGap] = {}
+        for selection, series in by_selection(self.own).items():
+            for gap in self.gaps(series[0]) + self.gaps(last_compared(series)):
+                open_gaps[gap.key] = gap
+            if selection == self.tags.selection:
+                break
+        return open_gaps
+
+    def distinct(self) -> list[SnapshotEntry]:
+        """Return the cluster's undamaged backups, keeping only the newest of each group of similar backups.
+
+        Similar backups have the same selection, databases and gaps. The result is searched once for each
+        gap, and there may be thousands of both.
+        """
+        newest: dict[Hashable, SnapshotEntry] = {}
+        intact = [entry for entry in self.own if not entry.damaged]
+        for entry in intact:
+            tags = self._listed[entry.manifest_id].tags
+            # Without the tag, each manifest that may be read could list other databases.
+            manifest_id = entry.manifest_id if entry.manifest_id in self._manifests_worth_reading else None
+            contents = tags.databases or manifest_id
+            gap_ids = tuple(gap.id for gap in entry.gaps)
+            newest.setdefault((tags.selection, contents, gap_ids), entry)
+        return list(newest.values())
+
+    def covers(self, entry: SnapshotEntry, gap: Gap) -> bool:
+        """Return whether the selection of the earlier backup `entry` includes the subject of a new gap.
+
+        For a gap outside a database, that is known only if the new selection adds nothing but exclusions.
+        """
+        if gap.database:
+            return not Selection.of(entry.snapshot.selection).lacks(self.selected.only((gap.database,)))
+        old = set(entry.snapshot.selection)
+        new = set(selection_of(self.tags.selection))
+        return old <= new and all(name[0] == EXCLUDED for name in new - old)
+
+    def manifest(self, entry: SnapshotEntry) -> Manifest | None:
+        """Return a backup's manifest, or None if it cannot be read: that must not fail the new backup."""
+        return self._manifests.read(entry)
+
+    def is_unreadable(self, entry: SnapshotEntry) -> bool:
+        """Return whether an attempt to read the backup's manifest has failed."""
+        return self._manifests.has_failed(entry)
+
+    def databases(self, entry: SnapshotEntry) -> frozenset[str] | None:
+        """Return the databases in a backup, from its tag or else its manifest; None if they are unknown."""
+        if tag := self._listed[entry.manifest_id].tags.databases:
+            return frozenset(selection_of(tag))
+        manifest = self.manifest(entry) if entry.manifest_id in self._manifests_worth_reading else None
+        return databases_in(manifest.catalog) if manifest else None
+
+    def expected(self) -> set[str]:
+        """Return the selected databases that the new backup should find (`DumpOptions.expected`).
+
+        These are the databases of the last backup, and those that an open gap reports as lost. An escrow
+        does not count as the last backup, because nobody reads its warnings.
+        """
+        names = {gap.database for gap in self.open_gaps().values() if gap.lost and gap.database}
+        for entry in self.series + self.own:
+            if entry.snapshot.tags.reason:
+                continue
+            names.update(self.databases(entry) or ())
+            # A gap that summarises others may hide lost databases, which only older backups name.
+            has_unnamed_losses = any(gap.lost and not gap.subject for gap in entry.gaps)
+            if not self.is_unreadable(entry) and not has_unnamed_losses:
+                break
+        return {name for name in names if self.selected.holds(name)}

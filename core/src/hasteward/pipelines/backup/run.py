@@ -1,0 +1,310 @@
+"""Back up a cluster: the engine dumps into a snapshot that exists only after it was proven.
+
+Order: open the repository, approve the plan and take the Lease, prove every section, save the manifest, and
+only then let restic save the data snapshot. If the process is killed earlier, there is no data snapshot.
+For a tree the order is the other way round; see `hasteward.ports.tree`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Any
+
+from hasteward import __version__
+from hasteward.domain.capability import Capability, Feature
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import InvalidInput, SourceLost
+from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.reading import Unread, why_not
+from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.listing import (
+    PROOF,
+    Snapshot,
+    SnapshotFilter,
+    SnapshotTags,
+    SnapshotType,
+    data_path,
+    entries,
+)
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.snapshots.tags import NO_DATA, text_tag
+from hasteward.pipelines.backup.gaps import Baseline
+from hasteward.pipelines.backup.sink import SnapshotSink, SnapshotTreeSink
+from hasteward.pipelines.common.approval import guarded, with_shared_host
+from hasteward.pipelines.snapshots.catalog import describe_incomplete
+from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
+from hasteward.pipelines.snapshots.ownership import read_identifiers, read_identity
+from hasteward.plugins import Engine
+from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
+from hasteward.ports.repository import Repository
+
+#: how often a dump begins again because its member has left the cluster
+_MAX_RESTARTS = 2
+_NO_BASELINE = Baseline()
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """The options of one backup.
+
+    `type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member. `source` is
+    the member to dump for a backup of the whole cluster; None lets the engine choose. `schedule` and
+    `schedule_name` are recorded; see `SnapshotTags`. For `configuration` see `Manifest`, and for the other
+    fields `Baseline`.
+    """
+
+    type: SnapshotType = SnapshotType.BACKUP
+    instance: int | None = None
+    reason: str = ""
+    source: int | None = None
+    selection: Selection = WHOLE
+    schedule: str = ""
+    schedule_name: str = ""
+    usual_size: int | None = None
+    baseline: str = ""
+    accepted: tuple[str, ...] = ()
+    configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
+    may_shrink: tuple[str, ...] = ()
+    cache: ManifestCache | None = field(default=None, repr=False, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class BackupResult:
+    """The result of a backup.
+
+    Sizes are in bytes; `added` is the new data in the repository before compression. `shrunk_from` is the
+    usual size if this dump is much smaller, otherwise None. `incomplete` names databases, as in `Snapshot`.
+    Of these, the databases in `left_out` could not be dumped at all, and those in `changing` may lack rows.
+    """
+
+    snapshot: str
+    manifest: str
+    path: str
+    member: str
+    size: int
+    added: int
+    sections: int
+    seconds: float
+    dry_run: bool = False
+    shrunk_from: int | None = None
+    incomplete: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
+    changing: tuple[str, ...] = ()
+    gaps: tuple[BackupGap, ...] = ()
+    dropped: tuple[str, ...] = ()
+    baseline: str = ""
+
+
+def dry_run_result(*, path: str = "", member: str = "") -> BackupResult:
+    """Return the result of a backup that was only planned."""
+    return BackupResult(
+        snapshot="",
+        manifest="",
+        path=path,
+        member=member,
+        size=0,
+        added=0,
+        sections=0,
+        seconds=0.0,
+        dry_run=True,
+    )
+
+
+def backup(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+) -> BackupResult:
+    """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
+    engine.require(Capability.DUMP)
+    _require_selectable(engine, context, options.selection)
+    context = replace(context, databases=options.selection.databases)
+    identity = read_identity(engine, context, cluster)
+    info = repository.open()
+    context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
+    context = with_shared_host(engine, context, cluster, reading=True)
+    with guarded(context, lock=cluster) as leased:
+        cluster_ids = identity.identifiers if identity else {}
+        is_empty = identity is not None and identity.empty
+        result = save_dump(engine, leased, cluster, repository, options, identity=cluster_ids, empty=is_empty)
+    if identity and isinstance(identity.data, Unread) and not cluster_ids and not result.dry_run:
+        text = f"the snapshot does not identify its cluster: {why_not(identity.data)}"
+        context.reporter.emit(Warned("backup.unidentified", text))
+    return result
+
+
+def _require_selectable(engine: Engine, context: EngineContext, selection: Selection) -> None:
+    """Raise InvalidInput if the engine cannot back up a selection, or if the selection contradicts itself."""
+    if selection:
+        engine.require_features({Feature.SELECTION: selection.flag}, context.options)
+    if both := [name for name in selection.databases if not selection.holds(name)]:
+        raise InvalidInput(
+            f"--database and --exclude-database both name {both[0]}",
+            hint="omit one of them",
+            code="setting.conflict",
+        )
+
+
+def save_dump(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+    *,
+    identity: Mapping[str, str] | None = None,
+    empty: bool = False,
+) -> BackupResult:
+    """Let the engine dump the cluster, and save the dump as a proven snapshot.
+
+    The caller is responsible for the Lease and for the approval of the plan. `identity` are the cluster's
+    identifiers, if the caller has read them already. `empty` means that the server holds no user data. If the
+    engine has chosen the member to dump, and that member leaves the cluster, the dump begins again.
+    """
+    layout = engine.layout(context.options)
+    selection = options.selection
+    path = data_path(cluster, layout.file, options.instance)
+    tags = replace(
+        base_tags(context, cluster, options.type, layout.format),
+        reason=options.reason,
+        identity=to_tag(read_identifiers(engine, context, cluster) if identity is None else identity),
+        selection=layout.tag(selection),
+        data=NO_DATA if empty else "",
+        host=text_tag(context.run.host),
+        version=__version__,
+        schedule=text_tag(options.schedule),
+        schedule_name=text_tag(options.schedule_name),
+    )
+    spec = engine.require(Capability.DUMP)
+    member = options.source if options.instance is None else options.instance
+
+    def earlier_manifests(names: Sequence[str]) -> Iterator[Manifest]:
+        """Yield the manifests of the cluster's intact backups with the selection `names`."""
+        wanted = SnapshotFilter(clusters=(cluster,), type=tags.type, path=path, selection=tuple(names))
+        for entry in entries(repository.snapshots()):
+            if entry.proven and not entry.damaged and wanted.matches(entry.snapshot):
+                yield read_manifest(repository, entry)
+
+    def produce(sink: SnapshotSink) -> DumpProof:
+        """Call the engine's dump hook, which writes to `sink` and reports its gaps to the comparison."""
+        sink.configuration = options.configuration
+        can_save_trees = layout.tree_format and hasattr(repository, "save_tree")
+        trees = SnapshotTreeSink(sink, layout.tree_format) if can_save_trees else None
+        dump_options = DumpOptions(
+            member,
+            trees,
+            selection,
+            sink.flag_incomplete,
+            earlier_manifests,
+            announce=sink.announce,
+            expected=sink.comparison.expected,
+            previous=sink.comparison.previous,
+        )
+        dump_context = replace(context, reporter=sink.comparison)
+        return spec.dump(context=dump_context, cluster=cluster, sink=sink, options=dump_options)
+
+    known = Baseline(
+        usual_size=options.usual_size,
+        last=options.baseline,
+        accepted=options.accepted,
+        may_shrink=options.may_shrink,
+        cache=options.cache,
+    )
+    restarts = _MAX_RESTARTS if member is None else 0
+    for _ in range(restarts):
+        try:
+            return save_proven(context, repository, path, tags, produce, known=known)
+        except SourceLost as error:
+            context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
+    return save_proven(context, repository, path, tags, produce, known=known)
+
+
+def base_tags(
+    context: EngineContext, cluster: ClusterRef, kind: SnapshotType, dump_format: str
+) -> SnapshotTags:
+    """Return the tags that every proven snapshot has."""
+    return SnapshotTags(
+        engine=cluster.engine,
+        cluster=cluster.name,
+        namespace=cluster.namespace,
+        type=kind,
+        job=context.run.job,
+        run=context.run.id,
+        format=dump_format,
+        proof=PROOF,
+    )
+
+
+def save_proven(
+    context: EngineContext,
+    repository: Repository,
+    path: str,
+    tags: SnapshotTags,
+    produce: Callable[[SnapshotSink], DumpProof],
+    *,
+    time: datetime | None = None,
+    known: Baseline = _NO_BASELINE,
+) -> BackupResult:
+    """Save what `produce` writes as a snapshot at `path`, which exists only if all of it was proven.
+
+    The snapshot is dated at the start of the run, or at `time` if the data is older. `known` is what the
+    caller knows about the earlier backups, with which the new backup is compared.
+    """
+    time = time or context.run.started
+    tags = replace(tags, zone=tags.zone or context.run.zone)
+    begun = context.clock.monotonic()
+    with contextlib.ExitStack() as stack:
+        if known.usual_size is None:
+            repository.prefetch("snapshots")
+        sink = SnapshotSink(context, repository, stack, path=path, tags=tags, time=time, known=known)
+        comparison = sink.comparison
+        proof = produce(sink)
+        if proof.planned_only:
+            return dry_run_result(path=path, member=proof.member)
+        saved, manifest = sink.commit(proof)
+        context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
+        seconds = context.clock.monotonic() - begun
+    comparison.finish()
+    _warn_of_damage(context, comparison.seen)
+    loading = sorted(set(sink.incomplete) - set(sink.left_out) - set(sink.changing))
+    if loading:
+        context.reporter.emit(Warned("backup.incomplete", describe_incomplete(saved.snapshot_id, loading)))
+    return BackupResult(
+        snapshot=saved.snapshot_id,
+        manifest=manifest.snapshot_id,
+        path=path,
+        member=proof.member,
+        size=saved.size,
+        added=saved.added,
+        sections=len(proof.sections),
+        seconds=round(seconds, 3),
+        shrunk_from=comparison.shrunk_from,
+        incomplete=sink.incomplete,
+        left_out=sink.left_out,
+        changing=sink.changing,
+        gaps=comparison.gaps,
+        dropped=comparison.dropped,
+        baseline=comparison.baseline,
+    )
+
+
+def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
+    """Warn that the new snapshot may be affected if a check has recorded damaged packs in the repository.
+
+    restic does not store data again that it believes it has, even if that data is damaged.
+    """
+    damage = known_damage(listed)
+    if damage and damage.packs:
+        text = (
+            f"a check has found damage in the repository on {damage.found:%Y-%m-%d}, and this snapshot"
+            " may need the damaged data too: `hasteward check` tells"
+        )
+        context.reporter.emit(Warned("repository.damaged", text))

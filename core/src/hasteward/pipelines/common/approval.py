@@ -1,0 +1,101 @@
+"""What happens between a plan and its first change: confirm, hold the snapshot, lock the cluster.
+
+An engine plans and acts within one hook, and calls ``context.approve`` in between. Until then a run only
+reads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import replace
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Refused
+from hasteward.domain.plan import Plan
+from hasteward.kit.kubernetes.lease import hold_lease
+from hasteward.plugins import Engine
+from hasteward.ports.context import Approve, EngineContext
+
+
+@contextmanager
+def guarded(
+    context: EngineContext,
+    *,
+    confirm: Approve | None = None,
+    hold: AbstractContextManager[Callable[[], None]] | None = None,
+    lock: ClusterRef | None = None,
+) -> Iterator[EngineContext]:
+    """Yield a context for a hook, whose `approve` confirms the plan, holds the snapshot and takes the lock.
+
+    `confirm` replaces ``context.approve``, `hold` is a `snapshot_hold`, and `lock` is the cluster to lock.
+    The hold and the lock are released at the end of the block. With a `lock`, the context's `check_lease`
+    raises Refused until a plan was approved.
+    """
+    with ExitStack() as stack:
+        take_hold = stack.enter_context(hold) if hold else None
+        confirm_plan = confirm or context.approve
+        check_lock = _refuse_without_lock
+
+        def approve(plan: Plan) -> bool:
+            nonlocal check_lock
+            if not confirm_plan(plan):
+                return False
+            if take_hold:
+                take_hold()
+            if lock and check_lock is _refuse_without_lock:
+                check_lock = _lock(context, lock, stack)
+            return True
+
+        def check_lease() -> None:
+            if lock:
+                check_lock()
+            context.check_lease()
+
+        yield replace(context, approve=approve, check_lease=check_lease)
+
+
+def _lock(context: EngineContext, cluster: ClusterRef, stack: ExitStack) -> Callable[[], None]:
+    """Take the cluster's Lease until `stack` is closed. Return a function that checks it is still held.
+
+    Without Kubernetes, a lock on this machine replaces the Lease. That lock cannot see runs that reach the
+    target in another way, so engines add a lock at the target (`EngineInfo.locks`).
+    """
+    if context.via is None:
+        return stack.enter_context(hold_lease(context, cluster)).check
+    stack.enter_context(context.host.lock(context.via))
+    return lambda: None  # unlike a Lease, the lock cannot expire
+
+
+def _refuse_without_lock() -> None:
+    """Raise Refused. This stands in for the check of the Lease until a plan was approved."""
+    raise Refused(
+        "the plan was not approved, so no Lease is held and nothing may be changed",
+        hint="run it again, without --dry-run",
+        code="lease.none",
+    )
+
+
+def with_shared_host(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, *, reading: bool = False
+) -> EngineContext:
+    """Return a context that locks only this target, so that other targets on the same host stay free.
+
+    That is safe if the run is only `reading`, or if the engine locks the target itself. Otherwise, and on
+    Kubernetes, `context` is returned unchanged.
+    """
+    if context.via is None or not (reading or engine.info.locks):
+        return context
+    layout = engine.layout(context.options)
+    target = " ".join((str(cluster), layout.file, *layout.selection))
+    return replace(context, via=replace(context.via, reader=target))
+
+
+def leased_on_approval(
+    context: EngineContext, cluster: ClusterRef, stack: ExitStack, *, also: Callable[[], None] = lambda: None
+) -> EngineContext:
+    """Return a context that locks the cluster once a plan is approved, until `stack` is closed.
+
+    `also` is called with every check of the Lease. Kept for compatibility; new code uses `guarded`.
+    """
+    return stack.enter_context(guarded(replace(context, check_lease=also), lock=cluster))

@@ -1,0 +1,1 @@
+"""List and remove the data that restores have kept."""

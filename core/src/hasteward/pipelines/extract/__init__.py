@@ -1,0 +1,1 @@
+"""Turn the captured files of a member into a dump."""

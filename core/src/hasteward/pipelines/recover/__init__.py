@@ -1,0 +1,1 @@
+"""Restore a cluster as it was at a past moment."""

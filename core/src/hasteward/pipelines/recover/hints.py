@@ -1,0 +1,104 @@
+"""Suggest what to do when a recovery fails: force it, or use the nearest backup."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+
+from hasteward.domain.backups.contents import backup_contains
+from hasteward.domain.errors import HastewardError, Refused, Untried
+from hasteward.domain.moment import format_moment
+from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.restore.existing_table import existing_table_hint
+from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.ports.recovery import RecoveryOptions
+
+#: The codes of gates about the live server. The restore of a backup has to pass the same gates.
+_RESTORE_GATES = ("restore.", "lock.")
+#: how many backups are searched for one to suggest; each costs a read of the repository
+_MAX_SEARCHED = 5
+
+
+@contextmanager
+def suggesting_alternatives(
+    history: ClusterHistory, options: RecoveryOptions, command: str
+) -> Iterator[None]:
+    """Add the commands that the user can try next to an error of the recovery in the block.
+
+    If the recovery itself is not possible, the error also suggests the nearest backup.
+    """
+    try:
+        yield
+    except HastewardError as error:
+        if error.is_of_existing_table and options.restore:
+            moment = target_flags(replace(options, keep=False))
+            error.hint = existing_table_hint(history.engine, options.restore, command, moment=moment)
+        elif error.is_forcible:
+            error.add_hint(f"to go on anyway: {command} {target_flags(options)} {error.forcing_flag}")
+        if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
+            raise
+        with suppress(HastewardError):  # A failure here must not hide the original error.
+            _suggest_nearest_backup(error, history, options, command)
+        raise
+
+
+def target_flags(options: RecoveryOptions) -> str:
+    """Return the flags that ask for the same recovery again. A time like "10 minutes ago" is absolute."""
+    target = options.target
+    flags = ["--at", format_moment(target.time)] if target.time else ["--before", target.before]
+    if options.keep:
+        flags.append("--keep-server")
+    if options.scratch.programs:
+        flags += ["--programs", options.scratch.programs]
+    return shlex.join(flags)
+
+
+def _suggest_nearest_backup(
+    error: HastewardError, history: ClusterHistory, options: RecoveryOptions, command: str
+) -> None:
+    """Add to the error of a failed recovery which backup could be used instead.
+
+    The last backup before the moment is preferred, because a later backup may contain the accident.
+    """
+    time = options.target.time
+    databases = options.selection.databases
+    verb = "compare" if options.compares else "restore"
+    by_id = {entry.snapshot.id: entry for entry in history.backups}
+    snapshots = (entry.snapshot for entry in history.backups)
+    with_databases = [
+        backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))
+    ]
+    if not with_databases:
+        error.message += f"; this cluster has no backup to {verb} instead"
+        error.add_hint("`get backups` also lists those from before it was upgraded or created again")
+        return
+    earlier = [backup for backup in with_databases if history.precedes(backup, time)]
+    if not (earlier or time):
+        error.message += f"; the newest backup is {describe_snapshot(with_databases[0])}"
+        error.add_hint(
+            f"no backup is known to precede {options.target.before}; `get backups` lists their times"
+        )
+        return
+    candidates = earlier or list(reversed(with_databases))
+    for backup in candidates[:_MAX_SEARCHED]:
+        if _may_restore(history, by_id[backup.id], options):
+            error.message += f"; the nearest backup is {describe_snapshot(backup)}"
+            if not earlier:
+                error.message += ", which is after that moment"
+            error.add_hint(f"to {verb} that backup: {command} --snapshot {backup.short_id}")
+            return
+    error.message += f"; the nearest backup, {describe_snapshot(candidates[0])}, lacks that database or table"
+
+
+def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:
+    """Return False if the backup is known to lack a database or table that is asked for."""
+    if not options.selection.databases:
+        return True
+    manifest = manifest_of(history.repository, entry)
+    table = options.restore.table if options.restore else ""
+    return backup_contains(manifest, options.selection.databases, table) is not False

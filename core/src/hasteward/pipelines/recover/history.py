@@ -1,0 +1,81 @@
+"""The backups of a cluster from which a past moment can be recovered."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cached_property, partial
+
+from hasteward.domain.backups.history import own_backups
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.pipelines.snapshots.dump_choice import dump_filter
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.ownership import read_identifiers
+from hasteward.pipelines.snapshots.sections import StoredSections
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.repository import Repository
+
+
+@dataclass(frozen=True)
+class ClusterHistory:
+    """A cluster and its backups."""
+
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository
+    #: the ids of the backups that the engine has found to precede the target, and to follow it
+    earlier: set[str] = field(default_factory=set)
+    later: set[str] = field(default_factory=set)
+
+    @cached_property
+    def identity(self) -> str:
+        """The cluster's identifiers, as a tag."""
+        return to_tag(read_identifiers(self.engine, self.context, self.cluster))
+
+    @cached_property
+    def backups(self) -> list[SnapshotEntry]:
+        """The cluster's own proven and undamaged backups, newest first."""
+        wanted = dump_filter(self.engine.layout(self.context.options), self.cluster, None)
+        intact = [
+            entry for entry in list_backups(self.repository, wanted) if entry.proven and not entry.damaged
+        ]
+        return own_backups(intact, self.identity)
+
+    def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
+        """Yield the backups up to `until` from which a recovery can start, newest first.
+
+        None means no limit. Implements `RecoveryOptions.backups`.
+        """
+        yield from self._sources(
+            entry for entry in self.backups if until is None or entry.snapshot.time <= until
+        )
+
+    def later_bases(self, after: datetime | None) -> Iterator[StoredSections]:
+        """Yield the backups that are dated later than `after`, oldest first; none if `after` is None.
+
+        Implements `RecoveryOptions.later_backups`.
+        """
+        yield from self._sources(
+            entry for entry in reversed(self.backups) if after and entry.snapshot.time > after
+        )
+
+    def precedes(self, backup: Snapshot, time: datetime | None) -> bool:
+        """Return whether the backup was made before the recovery target, whose `time` may be unknown.
+
+        What the engine has found out about the backup overrules the backup's date.
+        """
+        is_dated_before = time is not None and backup.time <= time
+        return backup.id in self.earlier or (is_dated_before and backup.id not in self.later)
+
+    def _sources(self, entries: Iterable[SnapshotEntry]) -> Iterator[StoredSections]:
+        """Yield a reader for each backup, except for backups that are flagged as incomplete."""
+        for entry in entries:
+            if not entry.snapshot.incomplete:
+                manifest = partial(manifest_of, self.repository, entry)
+                yield StoredSections(self.context, self.repository, entry.snapshot, manifest)

@@ -1,0 +1,247 @@
+"""Restore a past moment: recover it in a scratch server, save a dump of that, and restore the dump.
+
+One plan is confirmed, before the recovery. The cluster is locked only for the restore, so that backups and
+repairs go on meanwhile.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.events import Planned, StepDone, Warned
+from hasteward.domain.moment import format_moment
+from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.restore.skipped_objects import MAY_SKIP
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType, data_path, entries
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.backup.run import base_tags, save_proven
+from hasteward.pipelines.backup.sink import SnapshotSink
+from hasteward.pipelines.recover.hints import suggesting_alternatives
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.restore import destination
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore, skip_marker
+from hasteward.pipelines.snapshots.catalog import snapshot_by_id
+from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
+from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
+
+#: how long a prune keeps a recovered snapshot
+_LIFETIME = timedelta(days=7)
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryResult:
+    """The result of a point-in-time restore.
+
+    `last_commit` is None in a dry run, and `expires` is None if no snapshot was saved.
+    """
+
+    restore: RestoreResult
+    last_commit: LastCommit | None = None
+    expires: datetime | None = None
+    server: KeptServer | None = None
+
+
+def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
+    """Recover a past moment in a scratch server, and restore its data into the cluster.
+
+    Nothing is restored if the scratch server is to be kept and no database is named.
+    """
+    engine = history.engine
+    context = history.context
+    begun = context.clock.monotonic()
+    engine.require(Capability.RECOVER)
+    engine.require_features(destination.required_features(request.options), context.options)
+    destination.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
+    options = _with_restore(request, asked)
+    replayed = _replay(history, options, request.command)
+    if replayed is None:
+        return RecoveryResult(RestoreResult("", RestoreOutcome(planned_only=True), 0.0, dry_run=True))
+
+    result = RestoreResult("", RestoreOutcome(), 0.0)
+    if options.restore:
+        request = replace(request, snapshot=replayed.snapshot, options=options.restore)
+        result = _restore_recovered(history, request, replayed.plan)
+    result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
+    return RecoveryResult(result, replayed.last_commit, replayed.expires, replayed.server)
+
+
+def recover_snapshot(history: ClusterHistory, asked: RecoveryOptions, command: str) -> SnapshotEntry | None:
+    """Save a past moment as a recovered snapshot without restoring it. Return None in a dry run."""
+    replayed = _replay(history, replace(asked, compares=True), command)
+    if replayed is None:
+        return None
+    return snapshot_by_id(entries(history.repository.snapshots()), replayed.snapshot)
+
+
+@dataclass(frozen=True, slots=True)
+class _ReplayResult:
+    """The result of a recovery in a scratch server.
+
+    `plan` is the plan that was approved. `snapshot` is "" and `expires` is None if nothing was saved.
+    """
+
+    plan: Plan
+    last_commit: LastCommit
+    snapshot: str
+    expires: datetime | None
+    server: KeptServer | None
+
+
+def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _ReplayResult | None:
+    """Recover in a scratch server, and save or keep its data. None if the plan was not approved."""
+    context = history.context
+    spec = history.engine.require(Capability.RECOVER)
+    options = _with_backups(history, asked)
+    expires = context.run.started + _LIFETIME
+    with suggesting_alternatives(history, options, command):
+        # The guards behind `check_lease` would mistake a call for the first change of live data.
+        planned = spec.recover(
+            context=replace(context, check_lease=lambda: None), cluster=history.cluster, options=options
+        )
+    plan = _complete_plan(history, planned.plan, asked, expires)
+    if not context.approve(plan):
+        return None
+
+    with suggesting_alternatives(history, options, command), planned.start() as server:
+        last = server.last_commit
+        context.reporter.emit(
+            StepDone("recover", f"the last commit is {last.position}, of {format_moment(last.time)}")
+        )
+        snapshot = _save_recovered(history, server, options.selection, expires) if options.saves else ""
+        kept = server.keep() if options.keep else None
+        if kept:
+            context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
+    return _ReplayResult(
+        plan=plan, last_commit=last, snapshot=snapshot, expires=expires if snapshot else None, server=kept
+    )
+
+
+def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOptions:
+    """Return the options with the target time in UTC, and with access to the cluster's backups."""
+    time = asked.target.time.astimezone(UTC) if asked.target.time else None
+    return replace(
+        asked,
+        target=replace(asked.target, time=time),
+        backups=partial(history.bases, time),
+        flag_earlier=history.earlier.add,
+        later_backups=partial(history.later_bases, time),
+        flag_later=history.later.add,
+    )
+
+
+def _with_restore(request: RestoreParameters, options: RecoveryOptions) -> RecoveryOptions:
+    """Add to the recovery options which databases are dumped, and how they are restored afterwards.
+
+    A recovery brings back the whole server, but a cluster that is defined as some of its databases gets only
+    those. If the scratch server is kept and no database is named, nothing is restored.
+    """
+    if options.keep and not request.options.databases:
+        return options
+    selection = replace(request.selection.only(request.options.databases), exclude_table_data=())
+    return replace(
+        options, selection=selection, restore=replace(request.options, databases=selection.databases)
+    )
+
+
+def _complete_plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires: datetime) -> Plan:
+    """Return the engine's recovery plan, extended by the steps that follow: dump, clean up and restore."""
+    time = options.target.time
+    before = options.target.before
+    steps = list(plan.steps)
+    if options.saves:
+        databases = options.selection.databases
+        what = f"database {', '.join(databases)}" if databases else "its databases"
+        steps.append(Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"))
+    steps.append(Step("leave the scratch server running" if options.keep else "remove the scratch server"))
+    plan = replace(plan, steps=tuple(steps))
+    if options.restore:
+        plan = _add_restore_steps(plan, options.restore)
+    moment = f"at {format_moment(time)}" if time else f"just before {before}"
+    timestamp = time.timestamp() if time else None
+    # `about` goes into the plan's token, which must not confirm any other recovery.
+    work = (timestamp, before, options.restore, options.selection, options.keep)
+    return replace(
+        plan,
+        title=f"{'restore' if options.restore else 'recover'} {history.cluster} as it was {moment}",
+        about=(str(history.cluster), history.identity, repr(work), *plan.about),
+    )
+
+
+def _add_restore_steps(plan: Plan, options: RestoreOptions) -> Plan:
+    """Return the plan of a recovery with the steps and notes of the restore that follows it."""
+    part = f"table {options.table}" if options.table else "the dump"
+    name = f" as {options.rename}" if options.rename else ""
+    steps = [Step(f"load {part} beside the live data, check it, and make it live{name}", Reversal.REVERSIBLE)]
+    if plan.gives_up and not options.keep_old:
+        steps.append(Step("drop the data that was replaced", Reversal.FORWARD_ONLY))
+    notes = []
+    if not options.databases:
+        notes.append("a database that was created after this moment stays as it is")
+        notes.append("a database that was dropped after this moment comes back")
+    replaces_only_rows = options.may_replace_table and plan.gives_up
+    if options.may_skip and not replaces_only_rows and MAY_SKIP not in plan.notes:
+        notes.append(MAY_SKIP)
+    return replace(
+        plan,
+        steps=(*plan.steps, *steps),
+        notes=(*plan.notes, *notes),
+        about=(*plan.about, *skip_marker(options)),
+    )
+
+
+def _save_recovered(
+    history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime
+) -> str:
+    """Dump the scratch server into a recovered snapshot, dated at its last commit, and return the id."""
+    context = history.context
+    last = server.last_commit
+    layout = history.engine.layout(context.options)
+    tags = replace(
+        base_tags(context, history.cluster, SnapshotType.RECOVERED, layout.format),
+        identity=history.identity,
+        selection=layout.tag(selection),
+        expires=expires.isoformat(),
+    )
+
+    def produce(sink: SnapshotSink) -> DumpProof:
+        proof = server.dump(sink, DumpOptions(selection=selection, flag_incomplete=sink.flag_incomplete))
+        recovered = {"time": last.time.isoformat(), "position": last.position}
+        return replace(proof, catalog=proof.catalog | {"recovered": recovered})
+
+    path = data_path(history.cluster, layout.file)
+    time = last.time.astimezone(UTC).replace(microsecond=0)
+    return save_proven(context, history.repository, path, tags, produce, time=time).snapshot
+
+
+def _restore_recovered(history: ClusterHistory, request: RestoreParameters, confirmed: Plan) -> RestoreResult:
+    """Restore the recovered snapshot under the plan that was `confirmed` before the recovery.
+
+    The user is asked again only if the restore would replace more than that plan said. It is refused if it
+    would lose data and another restore or undo has run in the meantime.
+    """
+    context = history.context
+
+    def approve(plan: Plan) -> bool:
+        if plan.gives_up and plan.after != confirmed.after:
+            raise outdated("another restore or undo has run")
+        for subject in confirmed.replaced:
+            if subject not in plan.replaced:
+                text = f"{subject} is not replaced: it had no data at that moment, or has none now"
+                context.reporter.emit(Warned("recovery.not_replaced", text))
+        if not set(plan.replaced) <= set(confirmed.replaced):
+            return context.approve(plan)
+        context.reporter.emit(Planned(plan))
+        return True
+
+    try:
+        confirming = replace(context, approve=approve)
+        return restore(history.engine, confirming, history.cluster, history.repository, request)
+    except HastewardError as error:
+        if not (error.is_forcible or error.is_of_existing_table):  # These errors already name a command.
+            command = request.command + (" --force" if request.options.explicit_force else "")
+            error.add_hint(f"to go on without a new recovery: {command} --snapshot {request.snapshot[:8]}")
+        raise

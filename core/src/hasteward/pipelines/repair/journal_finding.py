@@ -1,0 +1,60 @@
+"""Point out in a triage report that the cluster's fences and pauses may belong to an unfinished repair."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.report import Diagnosis, Severity, TriageReport
+from hasteward.kit.repair.interrupted_runs import open_repair
+from hasteward.kit.repair.journal import journal_name, load_journal
+from hasteward.ports.context import EngineContext
+
+
+def with_unfinished_repair(context: EngineContext, report: TriageReport) -> TriageReport:
+    """Add a finding to the report if a repair has left its journal; otherwise return the same report.
+
+    While the repair may have fences in place, its finding comes first and the other findings lose their
+    commands: lifting a fence or a pause by hand can lose data.
+    """
+    if report.healthy and not report.maintenance:
+        return report
+    cluster = report.cluster
+    try:
+        journal = load_journal(context, cluster)
+    except HastewardError:  # A triage must work without the privilege to read journals.
+        return report
+    if journal is None:
+        return report
+    fenced = not all(record.forward and record.over for record in journal.records)
+    is_interrupted = _is_interrupted(context, report)
+    summary = "a repair was interrupted" if is_interrupted else "a repair is running, or was interrupted"
+    is_critical = not report.healthy
+    if report.failover_off and fenced:
+        summary = f"failover is off: {summary}"
+        is_critical = is_critical or is_interrupted
+    evidence = [f"ConfigMap {journal_name(cluster)} has the journal of run {journal.run}"]
+    if journal.held:
+        evidence.append(journal.held)
+    if report.maintenance and fenced:
+        evidence.append(f"do not change this by hand: {report.maintenance}")
+    finding = Diagnosis(
+        "repair-unfinished",
+        Severity.CRITICAL if is_critical else Severity.WARNING,
+        summary,
+        tuple(evidence),
+        f"hasteward repair {cluster.flags}",
+    )
+    if not fenced:  # only postponed acts are left, and they may wait for what the other findings name
+        return replace(report, diagnoses=(*report.diagnoses, finding))
+    others = (replace(diagnosis, remedy="") for diagnosis in report.diagnoses)
+    return replace(report, diagnoses=(finding, *others))
+
+
+def _is_interrupted(context: EngineContext, report: TriageReport) -> bool:
+    """Return whether the repair's run is known to be dead. Its Lease outlives a kill by up to a minute."""
+    try:
+        repair = open_repair(context.kubernetes, report.cluster, context.clock.now())
+    except HastewardError:
+        return False
+    return repair is not None and repair.is_interrupted

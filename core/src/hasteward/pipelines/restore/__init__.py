@@ -1,0 +1,1 @@
+"""Restore a proven snapshot into a cluster."""

@@ -1,0 +1,137 @@
+"""The rules for a restore of a part, under another name, or into another cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from hasteward.domain.backups.history import own_backups
+from hasteward.domain.capability import Feature
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.snapshots.identity import describe
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, newest_proven
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.pipelines.snapshots.catalog import describe_incomplete, incomplete_databases
+from hasteward.pipelines.snapshots.dropped_data import is_proven_match
+from hasteward.ports.context import RestoreOptions
+
+
+def required_features(options: RestoreOptions) -> dict[Feature, str]:
+    """Return the engine features that these restore options need, each with the flag that asks for it."""
+    asked = (
+        (Feature.FROM_CLUSTER, "--from-cluster", options.from_cluster),
+        (Feature.TABLE, "--table", options.table),
+        (Feature.RENAME, "--as", options.rename and not options.table),
+    )
+    return {feature: flag for feature, flag, given in asked if given}
+
+
+def require_consistent(options: RestoreOptions, *, dropped_tables: bool = False) -> None:
+    """Raise InvalidInput for options that do not go together. `dropped_tables` is as in `EngineInfo`."""
+    if options.original_is_gone and options.only_adds:
+        flag = "--table" if options.table else "--as"
+        raise _conflict(f"what {flag} restores cannot take the original's place", "omit --original-is-gone")
+    if options.table and not (options.rename or dropped_tables):
+        raise _conflict("--table needs --as: a table is restored beside the live one", "add --as NEW_NAME")
+    if options.only_adds:
+        require_one_database("--table" if options.table else "--as", options.databases)
+    if options.from_cluster and options.instance is not None:
+        raise _conflict("--from-cluster and -i exclude each other", "omit -i")
+
+
+def require_one_database(flag: str, databases: Sequence[str]) -> None:
+    """Raise InvalidInput unless exactly one database is named, as `flag` requires."""
+    if len(databases) != 1:
+        raise _conflict(f"{flag} needs exactly one --database", "give --database NAME once")
+
+
+def _conflict(message: str, hint: str) -> InvalidInput:
+    return InvalidInput(message, hint=hint, code="setting.conflict")
+
+
+def require_backups(listed: Sequence[SnapshotEntry], source: ClusterRef) -> None:
+    """Raise InvalidInput if `source` has no snapshot."""
+    wanted = SnapshotFilter(source.engine, source.namespace, source.name)
+    if not any(wanted.matches(entry.snapshot) for entry in listed):
+        raise InvalidInput(
+            f"--from-cluster: the repository holds no backup of {source}",
+            hint="give the repository of that cluster",
+            code="snapshot.none",
+        )
+
+
+def newest_unambiguous(
+    command: str, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+) -> SnapshotEntry | None:
+    """Return the snapshot that ``latest`` means when no live cluster is asked for its identity.
+
+    Raises Refused if two clusters with this name were backed up during the same period, because the newest
+    backup could be of either. `command` is the user's command, for the hint.
+    """
+    newest = newest_proven(listed, *wanted)
+    if newest is None:
+        return None
+    ours = newest.snapshot
+    matching = [entry for entry in listed if is_proven_match(entry, wanted)]
+    own_ids = {entry.snapshot.id for entry in own_backups(matching, ours.tags.identity)}
+    others = [entry for entry in matching if entry.snapshot.id not in own_ids]
+    oldest_own = min(
+        entry.position for entry in matching if entry.snapshot.tags.identity == ours.tags.identity
+    )
+    if others and others[0].position >= oldest_own:
+        theirs = others[0].snapshot
+        raise Refused(
+            f"two clusters are backed up as {ours.cluster}: {_describe_origin(ours)},"
+            f" and {_describe_origin(theirs)}",
+            hint=f"for the first: {command} --snapshot {ours.short_id};"
+            f" for the second: {command} --snapshot {theirs.short_id}",
+            code="snapshot.namesakes",
+        )
+    return newest
+
+
+def _describe_origin(snapshot: Snapshot) -> str:
+    """Describe a snapshot by its id, its time and the identifiers of its cluster."""
+    identifiers = f"; {describe(snapshot.identifiers)}" if snapshot.identifiers else ""
+    return f"snapshot {snapshot.short_id} ({snapshot.time:%Y-%m-%d %H:%M:%S} UTC{identifiers})"
+
+
+def require_in_backup(manifest: Manifest, databases: Sequence[str], table: str) -> None:
+    """Raise InvalidInput if the backup's selection has left out one of the databases, or the table's rows."""
+    selected = manifest.selected
+    missing = [f"database {name}" for name in databases if not selected.holds(name)]
+    if table and table in manifest.catalog.get("without_rows", {}).get(databases[0], ()):
+        missing.append(f"the rows of {table}")
+    if missing:
+        raise InvalidInput(
+            f"the backup of {manifest.started} leaves out {', '.join(missing)}",
+            hint="hasteward get backups   # select another one with --snapshot ID",
+            code="snapshot.partial",
+        )
+
+
+def emptied_tables(manifest: Manifest, options: RestoreOptions) -> list[str]:
+    """Return the tables that the restore would leave empty, because their rows are not in the backup."""
+    if options.only_adds:
+        return []
+    without_rows: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
+    restored = [name for name in without_rows if not options.databases or name in options.databases]
+    tables: list[str] = []
+    for database in restored:
+        tables.extend(f"{database}.{table}" for table in without_rows[database])
+    return tables
+
+
+def plan_notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions) -> Iterator[str]:
+    """Yield the notes for a restore's plan: whose data goes where, and what the backup leaves out."""
+    if options.from_cluster:
+        yield f"the data of {options.from_cluster}, {_describe_origin(snapshot)}, goes into {cluster}"
+    if snapshot.is_recovered:
+        yield f"this data was recovered; its last commit is of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC"
+    if options.original_is_gone:
+        yield f"you confirm that the original is gone: this is no copy, and what ran there runs in {cluster}"
+    if flagged := incomplete_databases(snapshot, Selection(options.databases)):
+        yield describe_incomplete(snapshot.id, flagged)
+    if missing := Selection.of(snapshot.selection).lacks(WHOLE):
+        yield f"the backup leaves out {' and '.join(missing)}"

@@ -1,0 +1,425 @@
+"""Restore a proven snapshot into a cluster: choose, gates, plan, confirm, lock, act."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import pairwise
+from typing import NamedTuple
+
+from hasteward.domain.backups.history import by_series
+from hasteward.domain.backups.size_check import has_collapsed
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, Refused
+from hasteward.domain.events import Event, StepDone, Warned
+from hasteward.domain.plan import Plan
+from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
+from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
+from hasteward.domain.snapshots.identity import Identity, describe
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
+from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.units import duration, size, some_of
+from hasteward.pipelines.common.approval import guarded, with_shared_host
+from hasteward.pipelines.extract.run import extract
+from hasteward.pipelines.restore import destination
+from hasteward.pipelines.restore.existing_table import existing_table_hint
+from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
+from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
+from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
+from hasteward.pipelines.snapshots.hold import snapshot_hold
+from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
+from hasteward.pipelines.snapshots.ownership import SnapshotOwner, describe_succession, identify
+from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext, RestoreOptions, RestoreOutcome
+from hasteward.ports.lineage import Lineage
+from hasteward.ports.repository import Repository
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreParameters:
+    """What to restore, and how.
+
+    `snapshot` is an id, ``latest`` or ``latest-verified``. `options.instance` selects the capture of that
+    member. `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints.
+    `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
+    hold.
+    """
+
+    snapshot: str = LATEST
+    options: RestoreOptions = field(default_factory=RestoreOptions)
+    agreed: bool = False
+    command: str = ""
+    lineage: Lineage | None = None
+    selection: Selection = WHOLE
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreResult:
+    """The result of a restore, and the ids of the snapshot that was used and of its manifest."""
+
+    snapshot: str
+    outcome: RestoreOutcome
+    seconds: float
+    dry_run: bool = False
+    manifest: str = ""
+
+
+def restore(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    request: RestoreParameters,
+) -> RestoreResult:
+    """Restore a snapshot into `cluster`.
+
+    The engine's hook checks its own gates and drafts the plan. Steps 2 to 5 run when the hook asks for
+    approval, before it changes anything.
+    """
+    spec = engine.require(Capability.RESTORE)
+    engine.require_features(destination.required_features(request.options), context.options)
+    destination.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
+    request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
+    repository.open()
+    context = with_shared_host(engine, context, cluster)
+    named = (*request.options.databases, request.options.rename)
+    copies_database = bool(request.options.rename) and not request.options.table
+    share = replace(context.share, claims=copies_database)
+    context = replace(context, databases=tuple(name for name in named if name), share=share)
+    run = _RestoreRun(engine, context, cluster, repository, request, identify(engine, context, cluster))
+
+    # 1. choose
+    chosen = run.choose()
+    begun = context.clock.monotonic()
+    entry = run.dump_of(chosen)
+    if entry is None:
+        return RestoreResult(chosen.snapshot.id, RestoreOutcome(planned_only=True), 0.0, dry_run=True)
+    with run.opened(entry) as source:
+
+        def confirm(plan: Plan) -> bool:
+            # 2. gates
+            manifest = source.manifest  # The first access also checks the manifest.
+            lost = run.require_rows(entry, manifest)
+            run.require_identity(chosen)
+            if request.options.may_replace_table and plan.gives_up:
+                run.require_own_backup(chosen)
+            # 3. plan
+            plan = run.complete_plan(plan, entry, lost)
+            # 4. confirm
+            confirmed = context.approve(plan)
+            if confirmed:
+                run.record_origin(chosen)
+            return confirmed
+
+        # 5. lock, as soon as `confirm` has returned True
+        hold = snapshot_hold(repository, entry.snapshot, early=request.agreed)
+        with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
+            # 6. act
+            try:
+                outcome = spec.restore(
+                    context=leased, cluster=cluster, source=source, options=request.options
+                )
+            except HastewardError as error:
+                run.add_next_command(error, entry)
+                raise
+    seconds = round(context.clock.monotonic() - begun, 3)
+    return RestoreResult(entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id)
+
+
+class _Shrinkage(NamedTuple):
+    """A sudden loss of size: the id of the last backup before it ("" if there is none), and a message."""
+
+    last_good_id: str = ""
+    text: str = ""
+
+
+@dataclass(slots=True)
+class _RestoreRun:
+    """The steps of one restore, in their order."""
+
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository
+    request: RestoreParameters
+    identity: Identity | None
+    #: set by `choose` if the snapshot is to be the target's own, and the engine identifies clusters
+    owner: SnapshotOwner | None = None
+    #: why ``latest`` is not the newest backup; whoever confirms a plan must see it, too
+    older: tuple[str, ...] = ()
+
+    @property
+    def by_id(self) -> bool:
+        """Whether the user has named the snapshot by its id."""
+        return self.request.snapshot not in {LATEST, LATEST_VERIFIED}
+
+    def choose(self) -> SnapshotEntry:
+        """Return the snapshot to restore, and set `owner` and `older`.
+
+        Raises Refused if ``latest`` is the backup of a cluster that was recreated or emptied: the user may
+        want the data from before that, and has to choose by id.
+        """
+        context = self.context
+        request = self.request
+        command = request.command
+        options = request.options
+        chosen: LatestChooser | None = None
+        if options.from_cluster:
+            destination.require_backups(entries(self.repository.snapshots()), options.from_cluster)
+            chosen = partial(destination.newest_unambiguous, command)
+        elif self.identity is not None:
+            origin = request.lineage.origin(self.identity.identifiers) if request.lineage else {}
+            self.owner = SnapshotOwner(self.cluster, self.identity, options.force, command, origin)
+            chosen = partial(self.owner.choose, context)
+
+        def report(event: Event) -> None:
+            context.reporter.emit(event)
+            if isinstance(event, Warned) and event.code == OLDER_SNAPSHOT:
+                self.older += (event.text,)
+
+        entry = choose_dump(
+            self.engine,
+            self.repository,
+            request.snapshot,
+            self.engine.layout(context.options),
+            cluster=options.from_cluster or self.cluster,
+            instance=options.instance,
+            selected=request.selection,
+            chosen=chosen,
+            tell=report,
+            now=context.clock.now(),
+            databases=options.databases,
+            table=options.table,
+        )
+        if entry.predecessor and not self.by_id:
+            # --force does not override this, because it may have been given for another reason.
+            raise Refused(
+                describe_succession(entry.snapshot, entry.predecessor),
+                hint=f"for the data of the earlier cluster: {command} --snapshot"
+                f" {entry.predecessor.short_id}; for that of the new one: {command} --snapshot"
+                f" {entry.snapshot.short_id}",
+                code="snapshot.successor",
+            )
+        if not self.by_id:
+            self._check_size(entry)
+        elif self.owner:
+            self.owner.warn_unless_own(context, entry.snapshot)
+        return entry
+
+    def _check_size(self, entry: SnapshotEntry) -> None:
+        """Warn if the latest backup has shrunk, or raise Refused if it also comes from a new host.
+
+        A replacement host may have been backed up before its data was restored, and not all data has
+        identifiers that reveal this. The host name does, except on Kubernetes, where each backup runs in a
+        new pod.
+        """
+        gap = next((gap for gap in entry.gaps if gap.code == SHRUNK and not gap.accepted), None)
+        last_good_id, text = (
+            _Shrinkage(gap.last_without, gap.text) if gap else self._find_unrecorded_collapse(entry)
+        )
+        if not last_good_id:
+            return
+        newest = entry.snapshot
+        command = f"{self.request.command} --snapshot"
+        earlier_hint = f"for the data as it was before: {command} {last_good_id[:8]}"
+        hosts = {snapshot.id: snapshot.tags.host for snapshot in self.repository.snapshots()}
+        is_new_host = hosts.get(last_good_id, "") not in {"", newest.tags.host}
+        if is_new_host and self.context.via is not None and not newest.identifiers:
+            raise Refused(
+                f"the newest backup, {newest.short_id}, is of a new host, and {text}",
+                hint=f"{earlier_hint}; for that of the new host: {command} {newest.short_id}",
+                code="snapshot.successor",
+            )
+        self.context.reporter.emit(Warned("snapshot.shrunk", f"{text}; {earlier_hint}"))
+
+    def _find_unrecorded_collapse(self, entry: SnapshotEntry) -> _Shrinkage:
+        """Look for a collapse in size that no gap records, in the series of a copied backup.
+
+        The first backup in a new repository has nothing to be compared with, so it has no gap. In the
+        repository that it is copied to, the older backups can still show the collapse.
+        """
+        newest = entry.snapshot
+        if not newest.copied or newest.size is None:
+            return _Shrinkage()
+        listed = entries(self.repository.snapshots())
+        proven = [other for other in listed if other.proven and not other.snapshot.is_recovered]
+        series = [
+            other
+            for other in proven
+            if other.position <= entry.position and _is_same_series(other.snapshot, newest)
+        ]
+        for newer, older in pairwise(series):
+            if any(gap.code == SHRUNK for gap in newer.gaps):
+                break
+            usual = older.snapshot.size or 0
+            if has_collapsed(max(newest.size, newer.snapshot.size or 0), usual):
+                text = f"the backup has shrunk to {size(newest.size)}, from {size(usual)}"
+                return _Shrinkage(older.snapshot.id, text)
+        return _Shrinkage()
+
+    def dump_of(self, chosen: SnapshotEntry) -> SnapshotEntry | None:
+        """Return the dump to load: `chosen` itself, or the dump that is made from its captured files.
+
+        Making that dump has a plan of its own. Return None if that plan is not approved.
+        """
+        if not is_capture(self.engine, chosen):
+            return chosen
+
+        def confirm(plan: Plan) -> bool:
+            self.require_identity(chosen)
+            return self.context.approve(replace(plan, notes=(*plan.notes, *self.older)))
+
+        return extract(self.engine, self.context, self.cluster, self.repository, chosen, confirm=confirm)
+
+    @contextmanager
+    def opened(self, entry: SnapshotEntry) -> Iterator[StoredSections]:
+        """Yield a reader for the snapshot, and let restic begin to read in the background.
+
+        restic takes as long to open the repository as the engine takes for its gates, so the manifest is
+        requested now. So is the data, if no confirmation is needed. Nothing is loaded before the gates have
+        passed.
+        """
+        repository = self.repository
+        snapshot = entry.snapshot
+        require_proven(entry)
+        if entry.manifest is None:
+            repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
+        with ExitStack() as stack:
+            chunks = None
+            if self.request.agreed and not snapshot.is_tree:
+                stall = self.context.tuning.stall_seconds
+                chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
+            source_type = StoredTree if snapshot.is_tree else StoredSections
+            yield source_type(
+                self.context, repository, snapshot, partial(self._checked_manifest, entry), chunks
+            )
+
+    def _checked_manifest(self, entry: SnapshotEntry) -> Manifest:
+        """Read the manifest, and check that the snapshot has the right format and the requested data."""
+        manifest = manifest_of(self.repository, entry)
+        snapshot = entry.snapshot
+        require_format(snapshot, manifest, self.engine.info.name, self.engine.layout(self.context.options))
+        destination.require_in_backup(manifest, self.request.options.databases, self.request.options.table)
+        text = f"snapshot {snapshot.short_id} of {manifest.dated} is proven"
+        self.context.reporter.emit(StepDone("repository", text))
+        return manifest
+
+    def require_rows(self, entry: SnapshotEntry, manifest: Manifest) -> tuple[str, ...]:
+        """Refuse to empty tables whose rows are not in the backup. Returns what ``--force`` gives up."""
+        emptied = destination.emptied_tables(manifest, self.request.options)
+        if not emptied or (self.identity and self.identity.empty):
+            return ()
+        lost = f"the rows of {some_of(emptied)}"
+        if not self.request.options.force:
+            raise Refused(
+                f"snapshot {entry.snapshot.short_id} leaves out {lost}, and would replace them with none",
+                hint=f"{self.request.command} --snapshot {entry.snapshot.short_id} --force",
+                code="restore.empties",
+            )
+        return (f"{lost}, which are not in the backup",)
+
+    def require_identity(self, chosen: SnapshotEntry) -> None:
+        """Raise Refused if ``latest`` may be another cluster's, because the target could not be identified.
+
+        This runs after the engine's own gates, which usually know why the cluster does not answer.
+        """
+        if self.owner and not self.by_id:
+            self.owner.require_identity(chosen.snapshot)
+
+    def require_own_backup(self, chosen: SnapshotEntry) -> None:
+        """Raise Refused if ``latest`` would replace a table with rows of another cluster of the same name.
+
+        Replacing a table always needs ``--force``, so the flag does not mean that the user accepts such rows.
+        """
+        if self.owner and not self.by_id:
+            self.owner.require_own(chosen)
+
+    def complete_plan(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
+        """Return the engine's plan, plus what only core knows: the snapshot's origin, gaps and duration.
+
+        `lost` describes further data that the restore gives up.
+        """
+        options = self.request.options
+        notes = [
+            *plan.notes,
+            *destination.plan_notes(entry.snapshot, self.cluster, options),
+            *map(_gap_note, entry.gaps),
+        ]
+        original_may_run = not (options.original_is_gone or options.only_adds)
+        if original_may_run and self.owner and self.owner.is_foreign(entry.snapshot):
+            notes.append(
+                "events and jobs in this backup will run here; if the server that it is of still runs,"
+                f" restore a copy with --from-cluster {entry.snapshot.cluster}"
+            )
+        if entry.forecast is not None and not options.table:
+            expected = f"{duration(entry.forecast)} for the whole backup"
+            notes.append(f"expected duration: {expected}, estimated from hasteward verify")
+        # The identifiers keep the plan's token from confirming a restore into a recreated cluster.
+        identifiers = describe(self.identity.identifiers) if self.identity else ""
+        about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *skip_marker(options))
+        return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
+
+    def add_next_command(self, error: HastewardError, entry: SnapshotEntry) -> None:
+        """Complete the hint of an engine, which does not know the user's command."""
+        command = self.request.command
+        short_id = entry.snapshot.short_id
+        if error.code == "restore.no_such_table":
+            database = shlex.join(self.request.options.databases)
+            error.hint += f"\nhasteward ls --snapshot {short_id} --database {database}"
+        elif error.code == "restore.no_such_file":
+            error.hint += _previous_backup_hint(self.repository, entry, command)
+        elif error.is_of_existing_table:
+            error.hint = existing_table_hint(self.engine, self.request.options, command, snapshot=short_id)
+        elif error.is_forcible:
+            purpose = "to go on without it" if error.code == OBJECT_FAILED else "to go on anyway"
+            error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")
+
+    def record_origin(self, chosen: SnapshotEntry) -> None:
+        """Record which cluster the data comes from, unless the restore only adds to the live data."""
+        if self.owner and self.request.lineage and not self.request.options.only_adds:
+            self.owner.record_origin(chosen.snapshot, self.request.lineage)
+
+
+def skip_marker(options: RestoreOptions) -> tuple[str, ...]:
+    """Return what ``--skip-broken`` adds to `Plan.about`, from which the confirmation token is computed.
+
+    The token of an exact restore must not confirm a restore that skips objects.
+    """
+    return ("skip-broken",) if options.skip_broken else ()
+
+
+def _is_same_series(first: Snapshot, second: Snapshot) -> bool:
+    return first.path == second.path and first.tags.selection == second.tags.selection
+
+
+def _gap_note(gap: BackupGap) -> str:
+    """Return the plan's note about a gap in the backup, which names the last backup without the gap."""
+    text = f"this backup has {'an accepted' if gap.accepted else 'a'} gap: {gap.text}"
+    if gap.last_without_time:
+        text += f"; the last one without it is of {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
+        text += f" (--snapshot {gap.last_without[:8]})"
+    return text
+
+
+def _previous_backup_hint(repository: Repository, taken: SnapshotEntry, command: str) -> str:
+    """Return a hint to try the backup before `taken`, which lacks a requested file; "" if there is none.
+
+    A manifest lists no files, so there is no search for the backup that has the file.
+    """
+    proven = [entry for entry in entries(repository.snapshots()) if entry.proven]
+    for series in by_series(proven):
+        for newer, older in pairwise(series):
+            if newer.snapshot.id != taken.snapshot.id:
+                continue
+            snapshot = older.snapshot
+            return (
+                f"; if it was deleted before this backup, try that of {snapshot.time:%Y-%m-%d %H:%M} UTC:"
+                f" {command} --snapshot {snapshot.short_id}"
+            )
+    return ""

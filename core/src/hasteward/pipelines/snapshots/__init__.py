@@ -1,0 +1,1 @@
+"""Find, hold and read stored snapshots. Several pipelines share this code."""

@@ -1,0 +1,143 @@
+"""Choose among a cluster's dumps, or among the dumps and the captured files of one member."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+
+from hasteward.domain.capability import Capability, DumpLayout
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.events import Event
+from hasteward.domain.snapshots.listing import (
+    Snapshot,
+    SnapshotEntry,
+    SnapshotFilter,
+    SnapshotType,
+    data_path,
+)
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.pipelines.snapshots.catalog import LatestChooser, find_snapshot
+from hasteward.plugins import Engine
+from hasteward.ports.repository import Repository
+
+#: the `reason` tag of a dump that was made from a capture
+EXTRACT_REASON = "extract"
+
+
+def dump_filter(
+    layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
+) -> SnapshotFilter:
+    """Return the filter for the cluster's backups or, with `instance`, for that member's diverged dumps."""
+    kind = SnapshotType.BACKUP if instance is None else SnapshotType.DIVERGED
+    return SnapshotFilter(
+        engine=cluster.engine,
+        namespace=cluster.namespace,
+        cluster=cluster.name,
+        type=kind,
+        path=data_path(cluster, layout.file, instance),
+        selection=layout.selection,
+        excluded=layout.excluded,
+        selected=selected,
+    )
+
+
+def dump_and_capture_filters(
+    engine: Engine, layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
+) -> tuple[SnapshotFilter, ...]:
+    """Return the filters for the data of the cluster or of member `instance`, in order of preference.
+
+    If the engine can turn captured files into a dump, a member has three filters. Its captures come before
+    its plain dump, which may be older.
+    """
+    dumped = dump_filter(layout, cluster, instance, selected)
+    can_extract = engine.supports(Capability.EXTRACT)
+    if instance is None or engine.info.capture is None or not can_extract:
+        return (dumped,)
+    extracted = replace(dumped, reason=EXTRACT_REASON)
+    captured = dump_filter(engine.info.capture, cluster, instance)
+    return extracted, captured, dumped
+
+
+def choose_dump(
+    engine: Engine,
+    repository: Repository,
+    reference: str,
+    layout: DumpLayout,
+    *,
+    cluster: ClusterRef,
+    instance: int | None,
+    selected: Selection = WHOLE,
+    chosen: LatestChooser | None = None,
+    tell: Callable[[Event], None] = lambda _: None,
+    now: datetime | None = None,
+    databases: tuple[str, ...] = (),
+    table: str = "",
+    needs_last_commits: bool = False,
+) -> SnapshotEntry:
+    """Return the snapshot that `reference` means: a dump, or a capture that can be turned into a dump.
+
+    `reference`, `chosen` and `tell` are as in `find_snapshot`. `databases` and `table` are what was asked for
+    by name. `needs_last_commits` overrules `EngineInfo.prefers_dump`, because a member can commit between its
+    dump and its capture.
+
+    Raises InvalidInput if the newest data of a member is a capture that the engine cannot turn into a dump.
+    """
+    wanted = dump_and_capture_filters(engine, layout, cluster, instance, selected.only(databases))
+    # Only backups are searched for dropped data: an older capture of a member may be of another branch.
+    if instance is None:
+        wanted = (replace(wanted[0], required=databases, table=table),)
+    includes_captures = len(wanted) > 1
+    if includes_captures and engine.info.prefers_dump and not needs_last_commits:
+        extracted, captured, dumped = wanted
+        wanted = (extracted, dumped, captured)
+    files = engine.info.capture
+    find_among = partial(
+        find_snapshot,
+        repository,
+        reference,
+        chosen=chosen,
+        selections=engine.info.selections,
+        tell=tell,
+        now=now,
+    )
+    if files is None or instance is None or includes_captures:
+        return find_among(*wanted)
+    entry = find_among(*wanted, dump_filter(files, cluster, instance))
+    if not is_capture(engine, entry):
+        return entry
+    capture = entry.snapshot
+    raise InvalidInput(
+        f"snapshot {capture.short_id} holds the captured files of member {instance} ({capture.path}),"
+        f" but engine {engine.info.name} cannot turn them into a dump",
+        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {capture.short_id} --raw"
+        f" -o {files.file}",
+        code="snapshot.files",
+    )
+
+
+def is_capture(engine: Engine, entry: SnapshotEntry) -> bool:
+    """Return whether the snapshot holds a member's captured files, which must be turned into a dump.
+
+    The file name (``<ordinal>-<file>``) is checked too, because an engine may use one format for both.
+    """
+    capture = engine.info.capture
+    snapshot = entry.snapshot
+    if capture is None or snapshot.tags.format != capture.format:
+        return False
+    file_name = snapshot.path.rpartition("/")[2]
+    _ordinal, _, file = file_name.partition("-")
+    is_capture_file = file == capture.file and file != engine.info.dump_file
+    return snapshot.tags.type == SnapshotType.DIVERGED and is_capture_file
+
+
+def member_of(snapshot: Snapshot) -> int | None:
+    """Return the ordinal of the member whose data a diverged snapshot has, or None for other snapshots.
+
+    The snapshot's path ends in ``<ordinal>-<file>``.
+    """
+    prefix = snapshot.path.rpartition("/")[2].partition("-")[0]
+    is_of_member = snapshot.tags.type == SnapshotType.DIVERGED and prefix.isdecimal()
+    return int(prefix) if is_of_member else None

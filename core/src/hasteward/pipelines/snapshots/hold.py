@@ -1,0 +1,56 @@
+"""Keep a prune from removing the snapshot that a run reads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from functools import cache
+from typing import cast
+
+from hasteward.domain.errors import Refused
+from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.ports.repository import HoldingRepository, Repository
+
+
+def hold_if_supported(repository: Repository, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
+    """Return a context manager that keeps a prune from removing the snapshot.
+
+    It yields a function that tells whether the snapshot is held, which is always False for a repository
+    without `HoldingRepository.hold`.
+    """
+    if not hasattr(repository, "hold"):
+        return nullcontext(lambda: False)
+    return cast("HoldingRepository", repository).hold(snapshot_id)
+
+
+@contextmanager
+def snapshot_hold(
+    repository: Repository, snapshot: Snapshot, *, early: bool = False
+) -> Iterator[Callable[[], None]]:
+    """Yield a function that protects the snapshot from a prune until the end of the block.
+
+    The function raises Refused if the snapshot is already gone. With `early`, restic starts to take the hold
+    at once. That is only for a plan that needs no confirmation: a question that nobody answers must not block
+    all prunes.
+    """
+    with ExitStack() as stack:
+
+        @cache
+        def begin() -> Callable[[], bool]:
+            return stack.enter_context(hold_if_supported(repository, snapshot.id))
+
+        if early:
+            begin()
+
+        @cache
+        def take() -> None:
+            is_held = begin()
+            if not is_held() and all(listed.id != snapshot.id for listed in repository.snapshots()):
+                raise Refused(
+                    f"snapshot {snapshot.short_id} was removed from the repository after this run had chosen"
+                    " it; nothing was changed",
+                    hint="hasteward get backups   # select another one with --snapshot ID",
+                    code="snapshot.gone",
+                )
+
+        yield take

@@ -1,0 +1,1 @@
+"""Report the health of a cluster."""

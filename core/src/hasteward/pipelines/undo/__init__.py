@@ -1,0 +1,1 @@
+"""Undo an unfinished repair, or the last restore."""

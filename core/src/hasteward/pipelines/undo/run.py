@@ -1,0 +1,131 @@
+"""Undo an unfinished repair, or else the last restore."""
+
+from __future__ import annotations
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Refused
+from hasteward.domain.events import Warned
+from hasteward.domain.plan import Plan
+from hasteward.domain.restore.history import nothing_kept
+from hasteward.kit.repair.journal import load_journal
+from hasteward.pipelines.common.approval import guarded, with_shared_host
+from hasteward.pipelines.repair.rollback import UndoResult
+from hasteward.pipelines.repair.rollback import undo as undo_repair
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.kubernetes import ApiForbidden
+
+
+def capabilities(engine: Engine) -> tuple[Capability, ...]:
+    """Return what the engine can undo: `Capability.HEAL` for repairs, `Capability.RESTORE` for restores."""
+    supported = []
+    if engine.supports(Capability.HEAL):
+        supported.append(Capability.HEAL)
+    if engine.supports("put_back"):
+        supported.append(Capability.RESTORE)
+    return tuple(supported)
+
+
+def needed_capabilities(
+    engine: Engine, context: EngineContext, cluster: ClusterRef
+) -> tuple[Capability, ...]:
+    """Return the capabilities for which this undo needs privileges.
+
+    If no repair is unfinished, the privileges of a restore are sufficient.
+    """
+    supported = capabilities(engine)
+    if supported != (Capability.HEAL, Capability.RESTORE):
+        return supported
+    if context.via is not None:  # A repair needs Kubernetes for its journal.
+        return (Capability.RESTORE,)
+    return (Capability.HEAL,) if _has_unfinished_repair(context, cluster) else (Capability.RESTORE,)
+
+
+def _has_unfinished_repair(context: EngineContext, cluster: ClusterRef) -> bool:
+    """Return whether a repair has left a journal.
+
+    Without the privilege to read journals we cannot have written one, so the answer is then False.
+    """
+    try:
+        return load_journal(context, cluster) is not None
+    except ApiForbidden:
+        return False
+    except Refused:  # there is a journal, but it cannot be read
+        return True
+
+
+def undo(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "", *, force: bool = False
+) -> UndoResult:
+    """Undo the run with the id `run`; by default an unfinished repair, or else the last restore.
+
+    With `force`, the fences of a repair are lifted whatever they protect.
+    """
+    if not engine.supports("put_back"):
+        return undo_repair(engine, context, cluster, run, force=force)
+    spec = engine.require(Capability.RESTORE)
+    can_repair = engine.supports(Capability.HEAL)
+    if can_repair and context.via is None:
+        result = _try_undo_repair(engine, context, cluster, run, force=force)
+        if result.run:
+            return result
+    has_plan = False
+
+    def confirm(plan: Plan) -> bool:
+        nonlocal has_plan
+        has_plan = True
+        if not (engine.info.shares or context.share.is_whole):
+            _require_selected(engine, context, cluster, plan)
+        return context.approve(plan)
+
+    try:
+        with guarded(with_shared_host(engine, context, cluster), confirm=confirm, lock=cluster) as leased:
+            outcome = spec.put_back(context=leased, cluster=cluster, run=run)
+    except Refused as error:
+        if run or has_plan or not can_repair or error.code.startswith("undo."):
+            raise
+        # The user may mean a repair that left nothing to undo. A restore's refusal would confuse them.
+        text = f"no repair is unfinished; cannot tell whether there is a restore to undo: {error.message}"
+        context.reporter.emit(Warned("undo.not_seen", text))
+        return UndoResult("", (), unseen=error)
+    if run and not outcome.run:
+        raise nothing_kept(run)
+    return UndoResult(
+        outcome.run, outcome.undone, outcome.kept, dry_run=outcome.planned_only, untriaged=outcome.untriaged
+    )
+
+
+def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRef, plan: Plan) -> None:
+    """Refuse to undo another cluster's restore with an engine that knows nothing of shared servers.
+
+    The plan's title names the run, and the run's kept data tells which databases it has replaced.
+    """
+    listed = engine.hooks.kept(context=context, cluster=cluster) if engine.supports("kept") else ()
+    for data in listed:
+        if data.run and data.run in plan.title and not context.share.owns(data.database, None):
+            raise Refused(
+                f"undoing run {data.run} would change {data.of}, which {cluster} does not select",
+                hint="hasteward get kept   # lists the runs of this cluster; name the run to undo",
+                code="undo.other_cluster",
+            )
+
+
+def _try_undo_repair(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str, *, force: bool
+) -> UndoResult:
+    """Undo an unfinished repair, if there is one.
+
+    Missing privileges are an error only if a repair's journal was seen. Otherwise the result is empty, so
+    that a user who may only restore can still undo a restore.
+    """
+    has_journal = _has_unfinished_repair(context, cluster)
+    try:
+        return undo_repair(engine, context, cluster, run, force=force)
+    except ApiForbidden as error:
+        if has_journal:
+            raise
+        if not run:
+            text = f"cannot tell whether a repair is unfinished or has left helper pods: {error.message}"
+            context.reporter.emit(Warned("undo.no_repair_seen", text))
+        return UndoResult("", ())

@@ -1,0 +1,1 @@
+"""Test a backup by restoring it into a scratch server."""

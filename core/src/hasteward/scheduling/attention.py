@@ -1,0 +1,409 @@
+"""Decide whether a cluster or a repository needs attention, and why.
+
+The command line, the console, notifications, metrics and conditions only gather facts and show the reasons
+that this module derives from them, so they all agree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK, BackupGap
+from hasteward.scheduling.census import VANISHED
+from hasteward.scheduling.evidence import (
+    AbandonedScratch,
+    Damaged,
+    Fact,
+    FailedRun,
+    Gaps,
+    InterruptedRepair,
+    NearlyFull,
+    Obstacle,
+    Promised,
+    Scheduled,
+    Triaged,
+    Uncovered,
+)
+from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, find_breach, utc_minute
+from hasteward.scheduling.renamed_fields import keep_old_field_names
+
+#: what a reason is about, besides the kinds of tasks
+HEALTH = "health"
+GAP = "gap"
+SPACE = "space"
+REPAIR = "repair"
+SCRATCH = "scratch"
+
+#: codes of reasons
+FAILOVER_OFF = "repair.paused"
+INTERRUPTED = "repair.interrupted"
+ABANDONED = "scratch.abandoned"
+DAMAGED = "check.damaged"
+DIFFERS = "verify.differs"
+FULL = "repository.space"
+_SUMMARIES = {
+    DAMAGED: "backups are damaged",
+    DIFFERS: "backup differs when restored",
+    SHRUNK: "backup has shrunk",
+}
+_WORST_FIRST = (REPAIR, HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
+
+
+@dataclass(frozen=True, slots=True)
+class Reason(Breach):
+    """A reason why a cluster or repository needs a person's attention."""
+
+    #: what has happened, in a few words
+    summary: str
+    #: the command to run next
+    next: str
+    hint: str = ""
+    #: the time of the last successful run, or of the last backup without the gap
+    last_good: datetime | None = None
+    #: distinguishes reasons with the same topic and code: the id of a gap, or the name of a series
+    item: str = ""
+    #: nothing is known to be wrong, but evidence is missing
+    unread: bool = False
+    #: the operator still has time to fix the problem itself
+    retrying: bool = False
+
+
+keep_old_field_names(Reason, promise="about", obstacle="code")
+
+
+def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
+    """Return why one cluster or repository needs attention, the worst reason first; [] if all is well.
+
+    A reason that only repeats another reason, or follows from it, is left out.
+    """
+    facts = list(facts)
+    candidates: list[tuple[Fact, Reason]] = []
+    for fact in facts:
+        candidates += [(fact, reason) for reason in _reasons(fact, now)]
+    unique: dict[tuple[str, ...], Reason] = {}
+    for fact, reason in candidates:
+        if (
+            _is_superseded_by_gaps(reason, facts)
+            or _is_consequence(fact, candidates)
+            or _repeats_job(fact, facts)
+        ):
+            continue
+        unique.setdefault((reason.about, reason.repository, reason.code, reason.item), reason)
+    return sorted(unique.values(), key=rank)
+
+
+def rank(reason: Reason) -> tuple[bool, int]:
+    """Return the sort key that puts the worst reason first, and missing evidence after all known problems."""
+    if reason.about in _WORST_FIRST:
+        return reason.unread, _WORST_FIRST.index(reason.about)
+    return reason.unread, len(_WORST_FIRST)
+
+
+def breaks_promise(reason: Breach) -> bool:
+    """Return whether the reason shows that scheduled work was not done.
+
+    A schedule does not promise health or free space. While the operator is still retrying, or evidence is
+    missing, the promise does not count as broken.
+    """
+    is_undecided = isinstance(reason, Reason) and (reason.retrying or reason.unread)
+    return not is_undecided and reason.about not in {HEALTH, SPACE, REPAIR, SCRATCH}
+
+
+def promise_of(reason: Breach) -> str:
+    """Return the name of the promise that the reason breaks, as alerts know it.
+
+    A backup that has shrunk or is incomplete is reported under ``backup``, not under ``gap``.
+    """
+    return TaskKind.BACKUP.value if reason.code in SAVED_WITH_GAP else reason.about
+
+
+def _is_superseded_by_gaps(reason: Reason, facts: Sequence[Fact]) -> bool:
+    """Return whether the reason is about a backup that exited with status 5, and its gaps are known.
+
+    Such a backup was saved. Its gaps say more than the exit status, and may have been accepted since.
+    """
+    if reason.about != TaskKind.BACKUP or reason.code not in SAVED_WITH_GAP:
+        return False
+    return any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
+
+
+def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
+    """Return whether the fact is a failed native verify that the failure of a job already reports.
+
+    Such a failure is remembered twice: for the cluster (without a repository), and for the job that ran it.
+    """
+    if not isinstance(fact, FailedRun) or fact.command != TaskKind.NATIVE_VERIFY or fact.repository:
+        return False
+    job_failures = [other for other in facts if isinstance(other, FailedRun) and other.repository]
+    return any((other.command, other.code) == (fact.command, fact.code) for other in job_failures)
+
+
+def _is_consequence(fact: Fact, candidates: Sequence[tuple[Fact, Reason]]) -> bool:
+    """Return whether a scheduled command is late only as a consequence of another reported reason.
+
+    That is so if its runs fail, or if it has never run because there is no backup to work on.
+    """
+    if not isinstance(fact, Scheduled):
+        return False
+    for other, reason in candidates:
+        has_failed = isinstance(other, FailedRun) and other.code not in SAVED_WITH_GAP
+        if has_failed and (reason.about, reason.repository) == (fact.command, fact.repository):
+            return True
+        if reason.code == "backup.missing" and fact.command != TaskKind.BACKUP and fact.last is None:
+            return True
+    return False
+
+
+def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a case for each fact
+    """Yield the reasons for attention that follow from one fact, if any."""
+    match fact:
+        case Triaged() if fact.state not in {"healthy", "untriaged"}:
+            yield _health_reason(fact, now)
+        case Promised():
+            yield from _promise_reasons(fact, now)
+        case FailedRun():
+            yield _failed_run_reason(fact)
+        case Scheduled():
+            yield from _schedule_reasons(fact, now)
+        case Gaps():
+            yield from _gap_reasons(fact)
+        case Damaged():
+            yield _damage_reason(fact, now)
+        case NearlyFull():
+            yield _space_reason(fact, now)
+        case Obstacle():
+            yield _obstacle_reason(fact, now)
+        case InterruptedRepair():
+            yield _repair_reason(fact, now)
+        case AbandonedScratch():
+            yield _scratch_reason(fact, now)
+        case Triaged() | Uncovered():
+            pass
+
+
+def _health_reason(fact: Triaged, now: datetime) -> Reason:
+    """Return the reason for a cluster that triage has not found healthy."""
+    summary = "health is unknown" if fact.state in {"unknown", "unread"} else fact.state
+    return Reason(
+        about=HEALTH,
+        repository="",
+        since=now,
+        code=f"health.{fact.state}",
+        text=fact.reason,
+        summary=summary,
+        next=f"hasteward triage {fact.flags}",
+        unread=fact.state == "unread",
+    )
+
+
+def _failed_run_reason(fact: FailedRun) -> Reason:
+    return Reason(
+        about=fact.command,
+        repository=fact.repository,
+        since=fact.since,
+        code=fact.code,
+        text=fact.cause,
+        summary=_failure_summary(fact.command, fact.code),
+        next=fact.next,
+        hint=fact.hint,
+        last_good=fact.succeeded,
+    )
+
+
+def _damage_reason(fact: Damaged, now: datetime) -> Reason:
+    """Return the reason for damaged backups. It suggests repeating the command that found the damage."""
+    command = "verify" if fact.differs else "check"
+    code = DIFFERS if fact.differs else DAMAGED
+    return Reason(
+        about=command,
+        repository=fact.repository,
+        since=now,
+        code=code,
+        text=fact.text,
+        summary=_SUMMARIES[code],
+        next=_command_line(command, fact.flags),
+    )
+
+
+def _space_reason(fact: NearlyFull, now: datetime) -> Reason:
+    return Reason(
+        about=SPACE,
+        repository=fact.repository,
+        since=now,
+        code=FULL,
+        text=fact.text,
+        summary="repository is nearly full",
+        next=_command_line("prune --dry-run", fact.flags),
+        hint="enlarge it, or see what a prune would remove",
+    )
+
+
+def _obstacle_reason(fact: Obstacle, now: datetime) -> Reason:
+    """Return the obstacle as a reason. Obstacles with different texts count as different reasons."""
+    return Reason(
+        about=fact.about,
+        repository=fact.repository,
+        since=fact.since or now,
+        code=fact.code,
+        text=fact.text,
+        summary=fact.summary,
+        next=fact.next,
+        item=fact.text,
+        unread=fact.unread,
+    )
+
+
+def _scratch_reason(fact: AbandonedScratch, now: datetime) -> Reason:
+    return Reason(
+        about=SCRATCH,
+        repository="",
+        since=now,
+        code=ABANDONED,
+        text=f"an interrupted recovery has left the scratch cluster {fact.name} with its volumes",
+        summary="scratch cluster was left",
+        next=_command_line(f"discard {fact.name}", fact.flags),
+        item=fact.name,
+    )
+
+
+def _repair_reason(fact: InterruptedRepair, now: datetime) -> Reason:
+    """Return the reason for an interrupted repair, with a code of its own if it has left failover off."""
+    code = INTERRUPTED
+    summary = "repair is unfinished"
+    text = f"the repair of run {fact.run} was interrupted"
+    if fact.failover_off:
+        code = FAILOVER_OFF
+        summary = "failover is off"
+        text += " and has left the database's operator paused, so failover is off"
+    if fact.held:
+        text += f"; {fact.held}"
+    command = _command_line("repair", fact.flags)
+    return Reason(about=REPAIR, repository="", since=now, code=code, text=text, summary=summary, next=command)
+
+
+def _failure_summary(command: str, code: str) -> str:
+    """Return the summary for a run of `command` that has failed with this error code."""
+    default = "backup has a gap" if code in SAVED_WITH_GAP else f"{command} failed"
+    return _SUMMARIES.get(code, default)
+
+
+def _command_line(words: str, flags: str) -> str:
+    return f"hasteward {words} {flags}".rstrip()
+
+
+def _promise_reasons(fact: Promised, now: datetime) -> Iterator[Reason]:
+    """Yield a reason if a task of the operator has failed or is late, or if its backup does not exist.
+
+    A failure is shown at once, but is marked as `retrying` until the grace period has passed.
+    """
+    promise = fact.promise
+    record = fact.record
+    breach = find_breach(promise, record, now)
+    has_time_left = breach is None
+    if record.error and record.due:
+        breach = find_breach(promise, record, record.due + GRACE)
+    if breach:
+        task = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
+        summary = _failure_summary(task, record.error) if record.error else f"{task} is late"
+        yield Reason(
+            about=breach.about,
+            repository=breach.repository,
+            since=breach.since,
+            code=breach.code,
+            text=breach.text,
+            summary=summary,
+            next=fact.next,
+            hint=record.hint,
+            last_good=record.succeeded,
+            retrying=has_time_left,
+        )
+    elif fact.missing:
+        yield _missing_backup_reason(fact, now)
+
+
+def _missing_backup_reason(fact: Promised, now: datetime) -> Reason:
+    """Return the reason for a backup or copy that does not exist, and that the operator is about to make.
+
+    ``get status`` shows it at once. Nobody is notified unless the operator's run fails or is late.
+    """
+    promise = fact.promise
+    if fact.record.missing:
+        summary = f"last {promise.kind} is gone"
+        text = f"the last {promise} is not there any more"
+    else:
+        summary = f"no {promise} yet"
+        text = f"no {promise} is known yet"
+    return Reason(
+        about=promise.kind.value,
+        repository=promise.target or promise.repository,
+        since=now,
+        code=f"{promise.kind}.missing",
+        text=f"{text}; the operator makes one without waiting for the schedule",
+        summary=summary,
+        next=fact.next,
+        retrying=True,
+    )
+
+
+def _schedule_reasons(fact: Scheduled, now: datetime) -> Iterator[Reason]:
+    """Yield a reason if a scheduled command has missed its deadline, or has neither a last nor a next run."""
+    command = fact.command
+    if fact.due is not None and Deadline(fact.due, fact.patience).has_passed(now):
+        state = "late"
+        summary = f"{command} is late"
+        default_text = f"a {command} was due at {utc_minute(fact.due)}"
+    elif fact.due is None and fact.last is None:
+        state = "missing"
+        summary = f"no {command} yet"
+        default_text = f"a {command} is scheduled, but none was found"
+    else:
+        return
+    text = fact.why or default_text
+    if fact.series:
+        text += f" ({fact.series})"
+    yield Reason(
+        about=command,
+        repository=fact.repository,
+        since=fact.due or now,
+        code=f"{command}.{state}",
+        text=text,
+        summary=summary,
+        next=fact.next,
+        hint=fact.hint,
+        last_good=fact.last,
+        item=fact.series,
+    )
+
+
+def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
+    """Yield a reason for each gap that nobody has accepted, with a hint on how to accept it."""
+    accept_command = fact.accept or _command_line("accept", fact.flags)
+    accept_hint = f"if this is meant to be: {accept_command}"
+    for gap in fact.gaps:
+        if gap.accepted:
+            continue
+        hint = f"{gap.hint}\n{accept_hint}" if gap.hint else accept_hint
+        yield Reason(
+            about=GAP,
+            repository=fact.repository,
+            since=gap.since,
+            code=gap.code,
+            text=gap.text,
+            summary=_gap_summary(gap),
+            next=_command_line("get backups", fact.flags),
+            hint=hint,
+            last_good=gap.last_without_time,
+            item=gap.id,
+        )
+
+
+def _gap_summary(gap: BackupGap) -> str:
+    if gap.code == SHRUNK:
+        return f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
+    if gap.code == VANISHED:
+        return "backups have vanished"
+    if gap.lost and gap.subject:
+        return f"backup lacks {gap.subject}"
+    return "backup has a gap"

@@ -1,0 +1,378 @@
+"""Steps that stop all members of a cluster, the primary too, and read and capture their data.
+
+The steps on single members are those of every repair. They see a record that is about one member only, and a
+client that knows that the primary is being replaced.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from hasteward import (
+    Act,
+    ActState,
+    EngineContext,
+    HastewardError,
+    Memo,
+    PodRef,
+    Record,
+    RunFailed,
+    StepHandler,
+    Warned,
+)
+from hasteward_cnpg.analyse.authority import decide_authority
+from hasteward_cnpg.analyse.promotion import why_not_promotable
+from hasteward_cnpg.collect import read_cluster, reread_all
+from hasteward_cnpg.collect.files import DataLocation
+from hasteward_cnpg.diagnose.commands import promote
+from hasteward_cnpg.evidence import ClusterFacts
+from hasteward_cnpg.facts import shell
+from hasteward_cnpg.facts.names import ordinal_of
+from hasteward_cnpg.facts.objects import parse_fences
+from hasteward_cnpg.facts.timeline import MARK
+from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
+from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient, Donor
+from hasteward_cnpg.heal.isolation import Fence, Pause, Remove, fenced_by, read_annotation, remove_fence
+from hasteward_cnpg.heal.pods import HelperPod
+from hasteward_cnpg.heal.volumes import CaptureFiles, run_script
+from hasteward_cnpg.plan.acts import StepKind
+from hasteward_cnpg.resources import (
+    DATA_DIRECTORY,
+    FENCED_INSTANCES,
+    pod_of,
+)
+
+#: an operator that recreates a pod does it within this time, unless another pod is not ready
+_POD_SECONDS = 60.0
+
+
+class PromotionClient(ClusterClient):
+    """A client for a cluster during a promotion, in which the primary is treated like every other member."""
+
+    def check_not_primary(self, context: EngineContext, member: str) -> ClusterFacts:
+        """Return the Cluster's facts, or raise Refused during a switchover.
+
+        Unlike in other repairs, `member` may be the primary, because a promotion stops the primary too.
+        """
+        del member
+        facts = read_cluster(context, self.cluster)
+        if facts.switching:
+            raise self.refused(
+                "switchover",
+                f"a switchover from {facts.current_primary} to {facts.target_primary} is in progress",
+            )
+        return facts
+
+    def donor(self, context: EngineContext, record: Record) -> Donor:
+        """Return the promoted member as the donor. Raise Refused if another member has become the primary."""
+        primary = super().donor(context, record)
+        if primary.name != record.preconditions["primary"]:
+            raise self.refused("primary_changed", f"{primary.name} is the primary by now")
+        return primary
+
+    def is_pod_held_up(self, context: EngineContext, member: str) -> bool:
+        """Return False: a promotion brings all other members back too, so it is worth waiting for the pod."""
+        del context, member
+        return False
+
+    def check_named_primary(self, context: EngineContext, record: Record) -> bool:
+        """Return whether the Cluster's primary has changed from the old primary to the member to promote.
+
+        If both are the same member (a primary that is down), the answer is False. Raise Refused if the
+        Cluster names a third member.
+        """
+        current_primary = self.check_not_primary(context, record.target.member).current_primary
+        if current_primary not in {record.preconditions["old"], record.preconditions["primary"]}:
+            raise self.refused(
+                "primary_changed", f"{current_primary} has become the primary since the plan was made"
+            )
+        return current_primary != record.preconditions["old"]
+
+    def check_fences(self, context: EngineContext, record: Record) -> None:
+        """Raise Refused if a fence that this promotion has set was lifted.
+
+        That member may have run since, so what was read and captured of it is outdated.
+        """
+        facts = read_cluster(context, self.cluster)
+        for entry in record.entries:
+            if entry.act.kind == StepKind.FENCE and entry.over and not facts.is_fenced(entry.act.member):
+                raise self.refused("fence_lifted", f"our fence of {entry.act.member} was lifted")
+
+    def must_leave_alone(self, context: EngineContext, record: Record) -> bool:
+        """Return whether a rollback must not touch the member to promote: its PVC is gone, or it may
+        serve.
+        """
+        name = record.preconditions["primary"]
+        facts = read_cluster(context, self.cluster)
+        if _was_started(record) or self.claim_uid(context, name) != record.preconditions[f"claim {name}"]:
+            return True
+        if name == facts.target_primary and not facts.is_fenced(name):
+            return self.pod(context, name) is not None
+        return self.in_service(context, name)
+
+
+def _planned_pods(record: Record) -> dict[str, str]:
+    """Return the UID that each member's pod had when the promotion was planned; "" if it had no pod."""
+    return {
+        key.removeprefix("pod "): uid for key, uid in record.preconditions.items() if key.startswith("pod ")
+    }
+
+
+def _was_started(record: Record) -> bool:
+    """Return whether the step that starts the new primary has begun."""
+    return entry_of(record, StepKind.START).state is not ActState.PENDING
+
+
+def stays_fenced(facts: ClusterFacts, record: Record, member: str) -> bool:
+    """Return whether the member must keep its fence when a promotion is rolled back.
+
+    This applies to the member to promote if it was once a primary: it would lose its own commits by
+    following the primary. It does not apply once the Cluster has chosen it in place of the old primary.
+    """
+    planned = record.preconditions
+    has_own_wal = planned.get("own") == "yes"
+    if not has_own_wal or member != planned["primary"] or not facts.is_fenced(member):
+        return False
+    return member == planned["old"] or member != facts.target_primary
+
+
+def narrow_to_member(record: Record, member: str) -> Record:
+    """Narrow the journal record of a promotion to one member, so that ordinary repair steps can use it."""
+    planned = record.preconditions
+    member_preconditions = {
+        "pod": planned[f"pod {member}"],
+        "claim": planned[f"claim {member}"],
+        "follows": "yes",
+    }
+    entries = tuple(
+        entry
+        for entry in record.entries
+        if entry.act.member == member or entry.act.kind in {StepKind.PAUSE, StepKind.START}
+    )
+    target = replace(record.target, member=member, ordinal=ordinal_of(member) or 0)
+    return replace(record, target=target, preconditions={**planned, **member_preconditions}, entries=entries)
+
+
+@dataclass(frozen=True, slots=True)
+class PerMemberStep:
+    """Performs a step with the part of the record that is about its member."""
+
+    step: StepHandler
+    client: PromotionClient
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Prepare the wrapped step. Until the new primary starts, refuse if any fence has been lifted."""
+        if not _was_started(record):
+            self.client.check_fences(context, record)
+        return self.step.prepare(context, act, narrow_to_member(record, act.member))
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
+        """Perform the wrapped step with the record narrowed to the step's member."""
+        return self.step.do(context, act, narrow_to_member(record, act.member), memo)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Undo the wrapped step with the record narrowed to the step's member."""
+        self.step.undo(context, act, narrow_to_member(record, act.member), memo)
+
+
+def is_member_to_promote(record: Record) -> bool:
+    """Return whether the record's target is the member that is being promoted."""
+    return record.target.member == record.preconditions["primary"]
+
+
+def mark_as_standby(context: EngineContext, pod: PodRef, directory: str) -> None:
+    """Mark the data as a standby's, so that it is not rewound when its pod starts."""
+    run_script(context, pod, shell.script(MARK, directory), what="marking the data as that of a standby")
+
+
+class StopServer(Fence):
+    """Fences a member, the primary too."""
+
+    client: PromotionClient
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Record the fence annotation for an undo, after checking that the plan of the promotion still holds.
+
+        Raise Refused if the primary, the member's pod or its fence has changed, or if the operator is down.
+        The member to promote may be fenced already, as may a member whose fence the plan knew (`theirs`).
+        """
+        is_already_promoted = self.client.check_named_primary(context, record)
+        if is_already_promoted:
+            why = f"{record.preconditions['primary']} has become the primary since the plan was made"
+            raise self.client.refused("primary_changed", why)
+        self.client.check_operator(context)
+        self.client.check_same_pod(context, act.member, record)
+        text = read_annotation(context, self.client, FENCED_INSTANCES)
+        names, parse_error = parse_fences(text or "")
+        fenced = "*" in names or (act.member in names and not is_member_to_promote(record))
+        if parse_error or (fenced and "theirs" not in act.args):
+            raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
+        return {} if text is None else {"was": text}
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Lift the fence that the promotion has set on a member, where that is safe.
+
+        If the member to promote was once a primary, it stays fenced: it would lose its commits by following.
+        """
+        planned = record.preconditions
+        facts = read_cluster(context, self.client.cluster)
+        if stays_fenced(facts, record, act.member):
+            text = f"{act.member} stays fenced, because its server would follow the primary and lose data"
+            text += "; meanwhile the operator may create no pod for the other replicas"
+            hint = promote(self.client.cluster, record.target.ordinal, force=bool(record.target.captures))
+            context.reporter.emit(Warned("undo.fenced", f"{text}; promote it with: {hint}"))
+            return
+        if facts.target_primary != planned["old"] or not facts.is_fenced(act.member):
+            remove_fence(context, self.client, act.member, memo.get("was"))
+            return
+        if act.member == planned["old"] and planned["pod"] and not fenced_by(memo.get("was"), act.member):
+            self._unfence_old_primary(context, act, record, memo)
+            return
+        if self.client.pod(context, act.member) is None:
+            # Without a pod in the record, the undo does not wait for the member to return.
+            record = replace(record, preconditions={**planned, "pod": ""})
+        super().undo(context, act, record, memo)
+
+    def _unfence_old_primary(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Lift the old primary's fence once it has a pod again, then wait for the pods of the other members.
+
+        If it were unfenced without a pod, the operator would choose another primary.
+        """
+        if self._await_pods(context, [act.member]):
+            text = f"the operator has not recreated pod {act.member} yet, so it stays fenced"
+            raise RunFailed(text, code="heal.no_pod")
+        super().undo(context, act, record, memo)
+        if record.preconditions["own"] == "yes":
+            return  # the member to promote stays fenced, so the operator may create no further pod
+        had_pod = [name for name, uid in _planned_pods(record).items() if uid]
+        for name in self._await_pods(context, had_pod):
+            context.reporter.emit(Warned("undo.pod_waits", f"the operator has not recreated pod {name} yet"))
+
+    def _await_pods(self, context: EngineContext, members: list[str]) -> list[str]:
+        """Wait a limited time for the pods of these members, and return the members that still have none."""
+        deadline = context.clock.monotonic() + _POD_SECONDS
+        missing = members
+        while True:
+            missing = [name for name in missing if self.client.pod(context, name) is None]
+            if not missing or context.clock.monotonic() > deadline:
+                return missing
+            context.clock.sleep(POLL_SECONDS)
+
+
+class PauseAll(Pause):
+    """Pauses reconciliation while the primary is stopped."""
+
+    client: PromotionClient
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Record the reconciliation annotation for an undo, without requiring a running primary."""
+        del act, record
+        return self.record_annotation(context)
+
+
+class PromotionHelperPod(HelperPod):
+    """Starts a helper pod with exclusive use of a member's volumes during a promotion."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Start the helper pod, first deleting the member's pod if the operator recreated it between two
+        runs.
+
+        The data of the member to promote is marked as a standby's, so that it is not rewound if this run ends
+        here.
+        """
+        Remove(self.client).do(context, entry_of(record, StepKind.REMOVE).act, record, {})
+        super().do(context, act, record, memo)
+        if is_member_to_promote(record):
+            mark_as_standby(context, helper_of(self.client.cluster, act), DATA_DIRECTORY)
+
+
+@dataclass(frozen=True)
+class RemovePod(Remove):
+    """Deletes the pod of a member, the primary too."""
+
+    client: PromotionClient
+    helper: PromotionHelperPod
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Raise Refused unless the Cluster names the old primary or the member to promote as its primary."""
+        del act
+        self.client.check_named_primary(context, record)
+        return {}
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Mark the member to promote as a standby if it was once a primary, so that it keeps its commits.
+
+        An instance manager that has found a primary's data waits for the current primary and then rewinds the
+        data, even if the member was fenced or marked meanwhile. So the member's pod is deleted first. Then a
+        helper pod is started, which marks the data.
+        """
+        if (
+            not is_member_to_promote(record)
+            or record.preconditions["own"] != "yes"
+            or self.client.must_leave_alone(context, record)
+        ):
+            return
+        helper = entry_of(record, StepKind.HELPER).act
+        try:
+            self.do(context, act, record, memo)
+            self.helper.do(context, helper, record, {})
+            self.helper.undo(context, helper, record, {})
+        except HastewardError as error:
+            text = f"{act.member} may lose commits when its server starts: {error.message}"
+            context.reporter.emit(Warned("undo.not_marked", text))
+
+
+class ClusterStep(BaseStep):
+    """Base of the steps that are not about one member."""
+
+    client: PromotionClient
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Raise Refused if any fence that this promotion has set was lifted."""
+        del act
+        self.client.check_fences(context, record)
+        return {}
+
+
+def place_of(client: ClusterClient, record: Record, member: str) -> DataLocation:
+    """Return where a stopped member's files are read: in its helper pod if started, else in its container."""
+    member_record = narrow_to_member(record, member)
+    helper = next((entry for entry in member_record.entries if entry.act.kind == StepKind.HELPER), None)
+    if helper is not None and helper.begun:
+        return DataLocation(helper_of(client.cluster, helper.act), DATA_DIRECTORY)
+    return DataLocation(pod_of(client.cluster, member), "")
+
+
+class Reread(ClusterStep):
+    """Judges the members again, now that nothing writes to their files."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Compare the stopped members again, and raise Refused if the promotion would lose uncaptured
+        commits.
+        """
+        del memo
+        places = {name: place_of(self.client, record, name) for name in _planned_pods(record)}
+        decision = decide_authority(reread_all(context, self.client.cluster, places))
+        captures = set(record.target.captures)
+        if record.target.capture:
+            captures.add(act.member)
+        why = why_not_promotable(decision, act.member, captures)
+        if why:
+            raise self.client.refused(
+                "holds_more",
+                f"{act.member} cannot be promoted as planned, as the stopped servers show: {why}",
+            )
+
+
+class CaptureStopped(CaptureFiles):
+    """Saves the files of a stopped member, in its helper pod or in its own container."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Skip the usual check for a running primary, because a promotion has stopped all servers."""
+        del context, act, record
+        return {}
+
+    def place(self, context: EngineContext, act: Act, record: Record) -> DataLocation:
+        """Return where the member's files are read. All servers are stopped, so no isolation is needed."""
+        del context
+        return place_of(self.volumes.client, record, act.member)

@@ -1,0 +1,337 @@
+"""Steps that stop a member: its own fence, paused reconciliation, and the deletion of its pod.
+
+Both annotations of the Cluster are changed with compare-and-swap, so that changes by others are kept.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable
+
+from hasteward import (
+    Act,
+    ActState,
+    ApiConflict,
+    EngineContext,
+    HastewardError,
+    Json,
+    Memo,
+    Record,
+    Resource,
+    RunFailed,
+    Warned,
+    capture,
+    short,
+)
+from hasteward_cnpg.evidence import ContainerState
+from hasteward_cnpg.facts.objects import mapping, parse_fences, parse_pod
+from hasteward_cnpg.facts.shell import SERVES, script
+from hasteward_cnpg.heal.base import BaseStep
+from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
+from hasteward_cnpg.resources import (
+    CLUSTERS,
+    DATA_DIRECTORY,
+    FENCED_INSTANCES,
+    HELD_BY,
+    RECONCILIATION,
+    pod_of,
+)
+
+_PATCH_ATTEMPTS = 20
+_DISABLED = "disabled"
+#: a fence stops a server with a fast shutdown; one that does not stop is ended with its pod
+_STOP_SECONDS = 60.0
+#: The fence has already stopped the server, or could not: then it is killed. The operator's own grace period
+#: is half an hour; a standby loses nothing by a kill.
+_GRACE_SECONDS = 30
+#: the operator creates a pod within seconds, unless something prevents it
+_RETURN_SECONDS = 30.0
+
+
+def update_cluster(
+    context: EngineContext,
+    client: ClusterClient,
+    change: Callable[[Json], Json | None],
+    resource: Resource = CLUSTERS,
+) -> None:
+    """Patch the Cluster with compare-and-swap, and retry if somebody else has changed it meanwhile.
+
+    `change` gets the current Cluster object and returns a merge patch, or None if there is nothing to do.
+    """
+    cluster = client.cluster
+    for attempt in range(1, _PATCH_ATTEMPTS + 1):
+        body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
+        patch = change(body)
+        if patch is None:
+            return
+        metadata = dict(mapping(patch.get("metadata")))
+        metadata["resourceVersion"] = mapping(body.get("metadata")).get("resourceVersion")
+        patch = {**patch, "metadata": metadata}
+        try:
+            context.check_lease()
+            context.kubernetes.patch(resource, cluster.namespace, cluster.name, patch)
+        except ApiConflict:
+            if attempt == _PATCH_ATTEMPTS:
+                raise
+            context.clock.sleep(POLL_SECONDS)
+        else:
+            return
+
+
+def update_annotation(
+    context: EngineContext, client: ClusterClient, name: str, transform: Callable[[str | None], str | None]
+) -> None:
+    """Set an annotation of the Cluster to what `transform` returns for its current value.
+
+    None stands for a missing annotation, both as the argument and as the result.
+    """
+
+    def change(body: Json) -> Json | None:
+        current = _annotation_of(body, name)
+        wanted = transform(current)
+        return None if wanted == current else {"metadata": {"annotations": {name: wanted}}}
+
+    update_cluster(context, client, change)
+
+
+def read_annotation(context: EngineContext, client: ClusterClient, name: str) -> str | None:
+    """Read an annotation of the Cluster; None if it is not set."""
+    return _annotation_of(
+        context.kubernetes.get(CLUSTERS, client.cluster.namespace, client.cluster.name), name
+    )
+
+
+def _annotation_of(body: Json, name: str) -> str | None:
+    value = mapping(mapping(body.get("metadata")).get("annotations")).get(name)
+    return None if value is None else str(value)
+
+
+def _fenced_names(text: str | None) -> frozenset[str]:
+    """Return the names in a fence annotation such as ``["pg-1", "pg-3"]``; None means no annotation."""
+    names, _ = parse_fences(text or "")
+    return names
+
+
+def fenced_by(text: str | None, member: str) -> bool:
+    """Return whether this value of the fence annotation fences the member, by its name or by ``*``."""
+    names = _fenced_names(text)
+    return member in names or "*" in names
+
+
+def remove_fence(context: EngineContext, client: ClusterClient, member: str, original: str | None) -> None:
+    """Remove the fence that this repair has set on the member, and keep all other fences.
+
+    `original` is the annotation from before the repair. A member that was fenced then stays fenced. If
+    nobody else has changed the fences, the original text is restored exactly.
+    """
+
+    def without_member(text: str | None) -> str | None:
+        names = _fenced_names(text)
+        if member not in names or fenced_by(original, member):
+            return text
+        remaining = names - {member}
+        if remaining == _fenced_names(original):
+            return original
+        return json.dumps(sorted(remaining)) if remaining else None
+
+    update_annotation(context, client, FENCED_INSTANCES, without_member)
+
+
+class Fence(BaseStep):
+    """Adds the member to the fenced instances, and waits for its server to stop."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Record the fence annotation for an undo, after checking that the plan still holds.
+
+        Raise Refused if the primary or the member's pod has changed, if the member streams again, or if it
+        has a fence that the plan did not know (a known fence is marked `theirs`).
+        """
+        self.client.planned_donor(context, record)
+        self.client.check_same_pod(context, act.member, record)
+        if record.preconditions["follows"] == "no" and self.client.streams_again(context, act.member):
+            raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
+        text = read_annotation(context, self.client, FENCED_INSTANCES)
+        names, parse_error = parse_fences(text or "")
+        if parse_error or (names & {act.member, "*"} and "theirs" not in act.args):
+            raise self.client.refused(
+                "fenced",
+                f"{act.member} was fenced since the plan was made, or {parse_error or 'all members were'}",
+            )
+        return {} if text is None else {"was": text}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Fence the member, keeping all other fences, and wait for its server to stop.
+
+        There is no wait if the plan expects the instance manager to ignore the fence (`ignored`).
+        """
+        del record
+
+        def with_member(text: str | None) -> str | None:
+            if fenced_by(memo.get("was"), act.member) and fenced_by(text, act.member):
+                return text
+            names = _fenced_names(text)
+            if act.member in names:
+                return text
+            return json.dumps(sorted(names | {act.member}))
+
+        update_annotation(context, self.client, FENCED_INSTANCES, with_member)
+        if "ignored" not in act.args:
+            self._await_stop(context, act.member)
+
+    def _await_stop(self, context: EngineContext, member: str) -> None:
+        """Wait a limited time while the server is seen running. Later steps verify that it is stopped."""
+        deadline = context.clock.monotonic() + _STOP_SECONDS
+        argv = script(SERVES, DATA_DIRECTORY)
+        while context.clock.monotonic() < deadline:
+            if not self.client.has_container(context, member):
+                return
+            try:
+                answer = capture(short(context), pod_of(self.client.cluster, member), argv)
+            except HastewardError:
+                return
+            if answer.stdout.decode("ascii", "replace").strip() != "running":
+                return
+            context.clock.sleep(POLL_SECONDS)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Remove only this repair's fence, and give the member time to start again if it had a pod before."""
+        remove_fence(context, self.client, act.member, memo.get("was"))
+        if record.preconditions["pod"]:
+            self._await_return(context, act.member, fenced=fenced_by(memo.get("was"), act.member))
+            self._warn_if_missing(context, act.member)
+
+    def _warn_if_missing(self, context: EngineContext, member: str) -> None:
+        """Warn if the member stays without a pod because the operator waits for other members."""
+        if not self.client.is_pod_held_up(context, member):
+            return
+        text = f"the operator does not create pod {member} until the other members run"
+        hint = f"hasteward repair {self.client.cluster.flags}"
+        context.reporter.emit(Warned("undo.pod_waits", f"{text}: {hint}"))
+
+    def _await_return(self, context: EngineContext, member: str, *, fenced: bool) -> None:
+        """Wait a limited time until the member serves again or, if it stays `fenced`, until its container
+        runs.
+
+        A container in the waiting state ends the wait too. If something keeps the member down, the next
+        triage reports it.
+        """
+        deadline = context.clock.monotonic() + _RETURN_SECONDS
+        while context.clock.monotonic() < deadline:
+            with contextlib.suppress(HastewardError):
+                body = self.client.pod(context, member)
+                if body is not None:
+                    pod = parse_pod(body)
+                    is_running = pod.container is ContainerState.RUNNING
+                    has_returned = is_running if fenced else pod.serving
+                    if has_returned or pod.container is ContainerState.WAITING:
+                        return
+            context.clock.sleep(POLL_SECONDS)
+
+
+class FenceReplica(Fence):
+    """Fences a replica, and never the primary."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Fence the member, but raise Refused if that would newly fence the current or the next primary.
+
+        Later steps and their rollbacks repeat this step, and by then a person may have removed the fence and
+        promoted the member.
+        """
+        if act.member not in _fenced_names(read_annotation(context, self.client, FENCED_INSTANCES)):
+            self.client.check_not_primary(context, act.member)
+        super().do(context, act, record, memo)
+
+
+class Pause(BaseStep):
+    """Pauses reconciliation by the operator."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Check that the primary is unchanged, and record the reconciliation annotation for an undo."""
+        del act
+        self.client.planned_donor(context, record)
+        return self.record_annotation(context)
+
+    def record_annotation(self, context: EngineContext) -> Memo:
+        """Return a memo with the current reconciliation annotation, from which an undo restores it.
+
+        Raise Refused if somebody else has paused reconciliation, because nothing would start the member
+        afterwards. A pause that an earlier rollback has kept (`HELD_BY`) is taken over instead.
+        """
+        text = read_annotation(context, self.client, RECONCILIATION)
+        if text is not None and text.lower() == _DISABLED:
+            if read_annotation(context, self.client, HELD_BY):
+                return {}
+            raise self.client.refused(
+                "reconciliation_off", f"{RECONCILIATION} was disabled since the plan was made"
+            )
+        return {} if text is None else {"was": text}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Pause reconciliation by annotating the Cluster. This takes effect at the operator's next pass."""
+        del act, record, memo
+        update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Resume reconciliation by restoring the annotation, unless somebody else has changed it.
+
+        The mark of a pause that an earlier rollback has kept is removed too.
+        """
+        del act, record
+
+        def make_patch(body: Json) -> Json | None:
+            changes: dict[str, str | None] = {}
+            if _annotation_of(body, RECONCILIATION) == _DISABLED:
+                changes[RECONCILIATION] = memo.get("was")
+            if _annotation_of(body, HELD_BY):
+                changes[HELD_BY] = None
+            return {"metadata": {"annotations": changes}} if changes else None
+
+        update_cluster(context, self.client, make_patch)
+
+
+class Remove(BaseStep):
+    """Deletes the member's pod; while reconciliation is paused it is not recreated."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Raise Refused if the primary or its timeline has changed since the plan was made."""
+        del act
+        self.client.planned_donor(context, record)
+        return {}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Delete the member's pod until it is absent at two checks in a row.
+
+        A reconciliation that began before the pause may still recreate the pod. If this step was done before,
+        that reconciliation is over, and one check is enough.
+        """
+        del memo
+        cluster = self.client.cluster
+        deadline = context.clock.monotonic() + context.tuning.delete_seconds
+        was_done = any(entry.act == act and entry.state is ActState.DONE for entry in record.entries)
+        checks_needed = 1 if was_done else 2
+        times_absent = 0
+        while times_absent < checks_needed:
+            body = self.client.pod(context, act.member)
+            if body is None:
+                times_absent += 1
+                context.clock.sleep(POLL_SECONDS if times_absent < checks_needed else 0)
+                continue
+            times_absent = 0
+            if "deletionTimestamp" not in mapping(body.get("metadata")):
+                self.client.check_not_primary(context, act.member)
+                # if others have ended our pause, the pod would return at once, and rewind a former primary
+                update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
+                context.check_lease()
+                self.client.delete_pod(context, act.member, grace=_GRACE_SECONDS)
+            if context.clock.monotonic() > deadline:
+                raise RunFailed(
+                    f"pod {act.member} cannot be deleted",
+                    hint=f"kubectl describe pod {act.member} -n {cluster.namespace}; then: hasteward repair"
+                    f" {cluster.flags}",
+                    code="heal.pod_stays",
+                )
+            context.clock.sleep(POLL_SECONDS)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Do nothing: the operator recreates the deleted pod once reconciliation resumes."""

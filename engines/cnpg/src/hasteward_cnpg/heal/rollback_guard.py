@@ -1,0 +1,118 @@
+"""Keeps a rollback from handing a former primary to the operator, which would rewind it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from hasteward import Act, Depth, EngineContext, Held, Memo, Record, StepHandler, TriageReport
+from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
+from hasteward_cnpg.collect import collect, read_cluster
+from hasteward_cnpg.evidence import ClusterFacts, Evidence
+from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.heal.base import entry_of
+from hasteward_cnpg.heal.client import ClusterClient
+from hasteward_cnpg.heal.cluster_stop import stays_fenced
+from hasteward_cnpg.heal.isolation import fenced_by, update_annotation
+from hasteward_cnpg.plan.acts import StepKind
+from hasteward_cnpg.resources import HELD_BY
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackGuard:
+    """Wraps a fence or pause step, and stops its rollback if the operator would then rewind commits away.
+
+    A new pod rewinds its data before it looks at a fence. So the pause protects members without a pod, and a
+    fence only protects a member that has kept its pod. `report` is the triage before the rollback.
+    """
+
+    step: StepHandler
+    client: ClusterClient
+    report: TriageReport | None
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Prepare the wrapped step."""
+        return self.step.prepare(context, act, record)
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
+        """Perform the wrapped step."""
+        return self.step.do(context, act, record, memo)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Undo the fence or the pause, or raise Held if a member would then start and lose commits."""
+        members = self._members_started_by_undo(context, act, record, memo)
+        if members:
+            self._check_safe_to_start(context, act, record, members)
+        self.step.undo(context, act, record, memo)
+
+    def _check_safe_to_start(
+        self, context: EngineContext, act: Act, record: Record, members: list[str]
+    ) -> None:
+        """Raise Held if the operator would rewind any of `members` that may have commits of its own.
+
+        An earlier capture does not make that safe, because the member may have written since. A pause that
+        stays is marked with this run, so that the next repair can take it over.
+        """
+        evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
+        names = " and ".join(endangered_by_rewind(evidence, members, suspects=self._known_writers(record)))
+        if not names:
+            return
+        if entry_of(record, StepKind.PAUSE).begun:
+            update_annotation(context, self.client, HELD_BY, lambda _text: record.run)
+            stays = "reconciliation stays paused, so there is no failover"
+        else:
+            stays = f"{act.member} stays fenced"
+        raise Held(
+            f"{stays}: the operator would rewind {names}, which may have commits that the primary lacks",
+            hint=f"hasteward repair {self.client.cluster.flags}",
+            code="undo.held",
+        )
+
+    def _members_started_by_undo(
+        self, context: EngineContext, act: Act, record: Record, memo: Memo
+    ) -> list[str]:
+        """Return the members that would start if this pause or fence were undone now, except the primary."""
+        facts = read_cluster(context, self.client.cluster)
+        if act.kind == StepKind.PAUSE:
+            fenced = [entry.act.member for entry in record.entries if entry.act.kind == StepKind.FENCE]
+            members = [
+                name for name in fenced if facts.reconciliation_off and not self._live_pod_uid(context, name)
+            ]
+        elif self._starts_if_unfenced(context, facts, act.member, record, memo):
+            members = [act.member]
+        else:
+            members = []
+        return [
+            name for name in members if name != facts.target_primary and self.client.claim_uid(context, name)
+        ]
+
+    def _starts_if_unfenced(
+        self, context: EngineContext, facts: ClusterFacts, member: str, record: Record, memo: Memo
+    ) -> bool:
+        """Return whether the rollback would lift the member's fence while it still has its original pod."""
+        keeps_fence = fenced_by(memo.get("was"), member) or stays_fenced(facts, record, member)
+        if keeps_fence or not facts.is_fenced(member):
+            return False
+        pod_uid = self._live_pod_uid(context, member)
+        planned = record.preconditions
+        # A promotion records the pod of every member, other repairs only the pod of their target.
+        planned_uid = planned.get(f"pod {member}", planned.get("pod"))
+        return bool(pod_uid) and pod_uid == planned_uid
+
+    def _live_pod_uid(self, context: EngineContext, member: str) -> str:
+        """Return the UID of the member's pod; "" if the pod does not exist or is being deleted."""
+        metadata = mapping(mapping(self.client.pod(context, member)).get("metadata"))
+        return "" if "deletionTimestamp" in metadata else str(metadata.get("uid") or "")
+
+    def _known_writers(self, record: Record) -> set[str]:
+        """Return the members that the plan or the last triage has seen to write WAL of their own.
+
+        Only these count as former primaries when they cannot be read. If every unreadable member did, a
+        helper pod that does not start would keep reconciliation paused, and cost the cluster its failover.
+        """
+        writers = set(record.target.captures)
+        if record.preconditions.get("own") == "yes" or record.preconditions.get("diverged") == "yes":
+            writers.add(record.target.member)
+        if self.report is not None:
+            members = self.report.evidence_as(Evidence).members
+            writers.update(member.name for member in members if member.writes)
+        return writers

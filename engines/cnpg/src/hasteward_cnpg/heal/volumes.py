@@ -1,0 +1,470 @@
+"""Steps on a member's volumes, performed in a helper pod that uses them exclusively."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+from dataclasses import dataclass
+
+from hasteward import (
+    Absent,
+    Act,
+    ActState,
+    Algorithm,
+    Captures,
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    Memo,
+    PodRef,
+    Progress,
+    Record,
+    Refused,
+    RunFailed,
+    StepHandler,
+    Warned,
+    capture,
+    download,
+    short,
+)
+from hasteward_cnpg.analyse import Standing
+from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, decide_authority
+from hasteward_cnpg.analyse.remedy import may_be_overwritten
+from hasteward_cnpg.capture import save_pgdata
+from hasteward_cnpg.collect import reread
+from hasteward_cnpg.collect.files import DataLocation, read_checksum
+from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.facts import shell
+from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
+from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
+from hasteward_cnpg.plan.acts import StepKind
+from hasteward_cnpg.resources import pod_of
+from hasteward_sql.postgresql.collect.client import ask, one_line
+
+_PROGRESS = re.compile(r"(\d+)/(\d+) kB")
+_EXIT = re.compile(r"@@exit (\d+)\s*$")
+#: errors of libpq from a server that starts or stops, and from a server that rejects the login
+_RESTARTING = re.compile(r"the database system is |terminating connection ")
+_REJECTED = re.compile(r"FATAL: |SSL error")
+_TAIL_CHARACTERS = 4096
+#: stderr goes to stdout, where the progress is parsed; the exit status follows at the end
+_WITH_STATUS = r'"$@" 2>&1; echo "@@exit $?"'
+#: the steps that keep everything else off the volumes, in their order
+_ISOLATION = (StepKind.FENCE, StepKind.PAUSE, StepKind.REMOVE, StepKind.HELPER)
+
+#: attempts to read a position: one lost answer should not undo the whole repair
+_READ_ATTEMPTS = 3
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeMaintenance:
+    """Exclusive access to a member's volumes. `isolation` are the steps that provide it."""
+
+    client: ClusterClient
+    isolation: dict[StepKind, StepHandler]
+
+    def isolate(self, context: EngineContext, record: Record) -> PodRef:
+        """Make sure that only the helper pod uses the member's volumes, and return that pod.
+
+        All isolation steps are repeated, because any of them may have been undone meanwhile.
+        """
+        for kind in _ISOLATION:
+            entry = entry_of(record, kind)
+            self.isolation[kind].do(context, entry.act, record, entry.memo)
+        return self.helper(record)
+
+    def helper(self, record: Record) -> PodRef:
+        """Return a reference to the helper pod that the journal names."""
+        return helper_of(self.client.cluster, entry_of(record, StepKind.HELPER).act)
+
+    def verify_source(self, context: EngineContext, pod: PodRef, record: Record) -> tuple[str, Algorithm]:
+        """Return the connection string of the primary, and the digest algorithm that the helper `pod`
+        supports.
+
+        The connection is tested from the helper pod. The server that answers must have the primary's system
+        identifier and timeline, so that no data is copied from another server at that address.
+        """
+        donor: Donor = self.client.donor(context, record)
+        conninfo = donor.conninfo(f"hasteward-{record.target.member}")
+        answer = capture(context, pod, shell.script(shell.IDENTIFY, conninfo))
+        if answer.exit_status != 0:
+            raise RunFailed(
+                f"{pod.name} cannot reach {donor.name} at {donor.address} for replication:"
+                f" {one_line(answer.stderr) or 'no message'}",
+                hint=self._unreachable_hint(context, record, donor, one_line(answer.stderr)),
+                code="heal.unreachable",
+            )
+        columns = answer.stdout.decode("utf-8", "replace").strip().split("|")
+        system_and_timeline = columns[:2]
+        if system_and_timeline != [donor.server.system_id, str(donor.server.timeline)]:
+            raise self.client.refused(
+                "other_server",
+                f"the server at {donor.address} is not {donor.name}:"
+                f" it has system identifier {' on timeline '.join(system_and_timeline)}",
+            )
+        return conninfo, answer.algorithm
+
+    def _unreachable_hint(self, context: EngineContext, record: Record, donor: Donor, error: str) -> str:
+        """Return the command to suggest after the helper pod failed to connect to the primary with `error`.
+
+        The network is only suspected if the primary is running and the connection has not reached it.
+        """
+        cluster = self.client.cluster
+        if _RESTARTING.search(error) or self.client.in_recovery(context, donor.name) is not False:
+            return retry_command(cluster, record)
+        if _REJECTED.search(error):
+            return commands.logs(cluster, donor.name)
+        return f"kubectl get networkpolicies -n {cluster.namespace}"
+
+
+def script_arguments(act: Act, *extra: str) -> tuple[str, ...]:
+    """Return the arguments of a script on a member's volumes: the common ones, `extra`, the tablespaces."""
+    args = act.args
+    common = (act.member, args["data"], args["run"], args["log"])
+    tablespaces = json.loads(args["tablespaces"])
+    return (*common, *extra, *tablespaces)
+
+
+class _OutputParser:
+    """Turns the output of a tool into progress events, and keeps its last lines."""
+
+    def __init__(self, context: EngineContext) -> None:
+        self._context = context
+        self.tail = ""
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Keep the end of the tool's output, and report its latest progress, such as ``512/20480 kB``."""
+        text = bytes(data).decode("utf-8", "replace")
+        self.tail = (self.tail + text)[-_TAIL_CHARACTERS:]
+        progress = _PROGRESS.findall(text)
+        if progress:
+            done_kib, total_kib = progress[-1]
+            self._context.reporter.emit(Progress("heal", int(done_kib) * 1024, int(total_kib) * 1024))
+
+    def end(self) -> tuple[int, str]:
+        """Return the tool's exit status from the final ``@@exit 1``, and its last lines other than
+        progress.
+        """
+        match = _EXIT.search(self.tail)
+        if match is None:
+            raise RunFailed("the tool in the helper pod returned no exit status", code="heal.no_status")
+        lines = [line for line in self.tail[: match.start()].splitlines() if line.strip()]
+        message = [line for line in lines if not _PROGRESS.search(line)]
+        return int(match[1]), one_line(" ".join(message[-3:]))
+
+
+def run_tool(
+    context: EngineContext, pod: PodRef, argv: list[str], *, what: str, algorithm: Algorithm
+) -> tuple[int, str]:
+    """Run a long command in the pod and report its progress. Return its exit status and its last lines."""
+    output = _OutputParser(context)
+    wrapped = ["sh", "-c", _WITH_STATUS, "sh", *argv]
+    download(context, pod, wrapped, output.write, what=what, algorithm=algorithm)
+    return output.end()
+
+
+def run_script(context: EngineContext, pod: PodRef, argv: list[str], *, what: str) -> str:
+    """Run a short command and return its output. Raises RunFailed if it fails."""
+    answer = capture(context, pod, argv)
+    if answer.exit_status != 0:
+        raise RunFailed(
+            f"{what} in {pod} exited with {answer.exit_status}: {one_line(answer.stderr) or 'no message'}",
+            code="heal.script",
+        )
+    return answer.stdout.decode("utf-8", "replace")
+
+
+@dataclass(frozen=True, slots=True)
+class _VolumeStep(StepHandler):
+    """Base of the steps on volumes. Only a clone can be undone."""
+
+    volumes: VolumeMaintenance
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Raise Refused if the primary or its timeline has changed since the plan was made."""
+        del act
+        self.volumes.client.planned_donor(context, record)
+        return {}
+
+
+class VerifyData(_VolumeStep):
+    """Compares the member with the primary again, now that nothing writes to its files."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Raise Refused unless the stopped member provably has the data that the plan gives up, and no more.
+
+        The member may have changed between the plan and its stop, and the following steps overwrite it.
+        """
+        del memo
+        pod = self.volumes.isolate(context, record)
+        for _ in range(_READ_ATTEMPTS):
+            evidence = reread(
+                context, self.volumes.client.cluster, act.member, DataLocation(pod, act.args["data"])
+            )
+            decision = decide_authority(evidence)
+            standing = decision.standing.get(act.member, Standing.UNKNOWN)
+            if standing is not Standing.UNKNOWN or decision.illegible:
+                break
+            context.clock.sleep(POLL_SECONDS)
+        illegible = act.member in decision.illegible  # also the case after an interrupted rewind
+        if (standing in CONTAINED or illegible) and record.preconditions.get("diverged") == "yes":
+            text = f"{act.member} has lost its own commits since the plan was made, so no capture has them"
+            if illegible:
+                text = f"the files of {act.member} no longer show its commits, so its capture may lack them"
+            context.reporter.emit(
+                Warned("heal.branch_gone", f"{text}; the operator rewinds a former primary")
+            )
+        agreed = bool(record.target.gives_up)  # a capture for the escrow is no consent to a loss
+        captured_blind = agreed and record.target.capture and illegible
+        was_empty = act.args["empty"] == "yes"
+        if not may_be_overwritten(standing, agreed=agreed, empty=was_empty, captured_blind=captured_blind):
+            raise self._overwrite_refusal(act.member, standing, decision)
+
+    def _overwrite_refusal(self, member: str, standing: Standing, decision: AuthorityDecision) -> Refused:
+        """Return the error that explains how the stopped member differs from what the plan assumed."""
+        client = self.volumes.client
+        if standing is Standing.NOTHING:
+            return client.refused(
+                "holds_more", f"{member} has no data now, although it had some when the plan was made"
+            )
+        detail = "; ".join(question.text for question in decision.questions if question.member == member)
+        if not detail:
+            branch = decision.branches.get(member)
+            detail = branch.text if branch is not None else f"its data is {standing.value}"
+        if standing in {Standing.UNKNOWN, Standing.SEEDING}:
+            return client.refused(
+                "holds_more", f"{member} could not be compared with the primary once it was stopped: {detail}"
+            )
+        return client.refused(
+            "holds_more",
+            f"{member} has more data than the plan gives up, as its stopped server shows: {detail}",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class CaptureFiles(_VolumeStep):
+    """Saves the member's files as a proven snapshot."""
+
+    captures: Captures
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Save the member's files in the repository.
+
+        After an interruption the capture starts over, because only a verified snapshot counts.
+        """
+        del memo
+        save_pgdata(
+            context,
+            self.volumes.client.cluster,
+            self.captures,
+            member=act.member,
+            ordinal=record.target.ordinal,
+            place=self.place(context, act, record),
+        )
+
+    def place(self, context: EngineContext, act: Act, record: Record) -> DataLocation:
+        """Get exclusive use of the member's volumes, and return where its files are in the helper pod."""
+        return DataLocation(self.volumes.isolate(context, record), act.args["data"])
+
+
+def retry_command(cluster: ClusterRef, record: Record) -> str:
+    """Return the command that tries this repair again.
+
+    A member that a person has fenced is named with ``-i``, because a plain repair leaves it alone.
+    """
+    command = f"hasteward repair {cluster.flags}"
+    if any(entry.act.kind == StepKind.UNFENCE for entry in record.entries):
+        command += f" -i {record.target.ordinal}"
+    return command
+
+
+def _clone(context: EngineContext, volumes: VolumeMaintenance, act: Act, record: Record) -> None:
+    """Copy the primary onto the member's volume with pg_basebackup. The volumes must already be isolated."""
+    pod = volumes.helper(record)
+    conninfo, algorithm = volumes.verify_source(context, pod, record)
+    context.check_lease()
+    argv = shell.script(shell.CLONE, *script_arguments(act, conninfo))
+    status, message = run_tool(context, pod, argv, what="pg_basebackup", algorithm=algorithm)
+    if status != 0:
+        raise RunFailed(
+            f"cloning {act.member} failed with {status}: {message or 'no message'}",
+            hint=retry_command(volumes.client.cluster, record),
+            code="heal.clone",
+        )
+
+
+class Clone(_VolumeStep):
+    """Clones the primary onto the member's volume, beside the old data."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Clone the primary onto the member's volume, starting over if an earlier run was interrupted."""
+        del memo
+        self.volumes.isolate(context, record)
+        _clone(context, self.volumes, act, record)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Remove the clone from the member's volume, unless that PVC has been replaced.
+
+        A failure, such as a helper pod that cannot run, is only a warning: the rollback must go on, so that
+        reconciliation does not stay paused.
+        """
+        del memo
+        client = self.volumes.client
+        try:
+            if client.claim_uid(context, act.member) != record.preconditions["claim"]:
+                return
+            serves = client.in_service(context, act.member)
+            pod = pod_of(client.cluster, act.member) if serves else self.volumes.isolate(context, record)
+            run_script(
+                context, pod, shell.script(shell.UNCLONE, *script_arguments(act)), what="removing the clone"
+            )
+        except HastewardError as error:
+            copy = f"{act.args['data']}.hasteward-new-{act.args['run']}"
+            text = f"an incomplete clone may remain on the volume of {act.member}, {copy}: {error.message}"
+            context.reporter.emit(Warned("heal.copy_left", text))
+
+
+class DeleteData(_VolumeStep):
+    """Deletes the member's data to make space for a clone."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Delete the member's data, after checking that the helper pod can reach the primary.
+
+        Without that check, the member could end up empty and without a source to be cloned from.
+        """
+        del memo
+        pod = self.volumes.isolate(context, record)
+        self.volumes.verify_source(context, pod, record)
+        context.check_lease()
+        run_script(context, pod, shell.script(shell.EMPTY, *script_arguments(act)), what="deleting the data")
+
+
+def write_wal_record(context: EngineContext, primary: PodRef) -> None:
+    """Make the primary write one WAL record, so that a rewound member can become consistent.
+
+    A rewound member is consistent only past the primary's insert position. At the start of a WAL page that
+    takes one more record, which an idle primary does not write. A restore point is used because it commits
+    nothing and waits for no standby.
+    """
+    with contextlib.suppress(HastewardError):  # the member then waits for the primary's next write
+        ask(short(context), login_of(primary), "SELECT pg_create_restore_point('hasteward-rewind')")
+
+
+class Rewind(_VolumeStep):
+    """Rewinds the member to where its WAL diverged from the primary's, or else clones it."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Rewind the member. If that fails, or the step says `clone`, delete its data and clone the primary.
+
+        An interrupted rewind leaves the data directory in an unknown state, so it counts as a failure.
+        """
+        del memo
+        pod = self.volumes.isolate(context, record)
+        conninfo, algorithm = self.volumes.verify_source(context, pod, record)
+        if "clone" not in act.args:
+            failure = self._rewind(context, act, pod, conninfo, algorithm)
+            if not failure:
+                failure = self._why_fork_wal_is_missing(context, act, record)
+            if not failure:
+                primary = pod_of(self.volumes.client.cluster, record.preconditions["primary"])
+                write_wal_record(context, primary)
+                return
+            text = f"{act.member} cannot be rewound ({failure}); cloning it"
+            context.reporter.emit(Warned("heal.rewind_failed", text))
+            # pg_rewind may have taken long
+            self.volumes.isolate(context, record)
+        context.check_lease()
+        run_script(context, pod, shell.script(shell.EMPTY, *script_arguments(act)), what="deleting the data")
+        _clone(context, self.volumes, act, record)
+
+    def _why_fork_wal_is_missing(self, context: EngineContext, act: Act, record: Record) -> str:
+        """Return a message if the primary no longer has the WAL at the step's `fork`; "" if it may have it.
+
+        The checkpoints of a promotion can recycle that WAL. pg_rewind does not notice, and the member would
+        wait for it for ever.
+        """
+        if "fork" not in act.args:
+            return ""
+        donor = self.volumes.client.donor(context, record)
+        fork = Lsn.parse(act.args["fork"])
+        if donor.server.position is None:
+            return ""
+        place = DataLocation(pod_of(self.volumes.client.cluster, donor.name), "")
+        past_fork = Lsn(fork.position + 1)
+        checksum = read_checksum(context, place, donor.server.position, past_fork, donor.server.segment_bytes)
+        if isinstance(checksum, Absent):
+            return f"{donor.name} no longer has the WAL from {fork} on"
+        return ""
+
+    def _rewind(
+        self, context: EngineContext, act: Act, pod: PodRef, conninfo: str, algorithm: Algorithm
+    ) -> str:
+        """Run pg_rewind. Return "" on success, or the reason why the member has to be cloned instead."""
+        context.check_lease()
+        argv = shell.script(shell.REWIND, *script_arguments(act, conninfo))
+        status, message = run_tool(context, pod, argv, what="pg_rewind", algorithm=algorithm)
+        if status == 0:
+            return ""
+        if status not in {shell.BROKEN, shell.FAILED}:
+            raise RunFailed(
+                f"rewinding {act.member} failed with {status}: {message or 'no message'}",
+                hint=f"hasteward repair {self.volumes.client.cluster.flags}",
+                code="heal.rewind",
+            )
+        if status == shell.FAILED:
+            return message or "no message"
+        return "an earlier attempt was interrupted"
+
+
+class AdoptNewData(_VolumeStep):
+    """Renames the new data to the names that the server uses."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Rename the rewound or cloned directories to the names that the server uses, the data directory
+        last.
+        """
+        del memo
+        pod = self.volumes.isolate(context, record)
+        context.check_lease()
+        argv = shell.script(shell.ADOPT, *script_arguments(act, act.args["old"]))
+        run_script(context, pod, argv, what="swapping the data directories")
+
+
+class DiscardOldData(BaseStep):
+    """Deletes the replaced data, in the member's own container."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
+        """Delete the member's old data once the member streams; otherwise return why the data is kept.
+
+        If the PVC has been replaced, there is no old data on it, and nothing is done.
+        """
+        del memo
+        if self.client.claim_uid(context, act.member) != record.preconditions["claim"]:
+            return None
+        why = self._await_streaming(context, act, record)
+        if why:
+            old = f"{act.args['data']}.hasteward-old-{act.args['run']}"
+            return f"it does not stream, so its old data is kept in {old}: {why}"
+        context.check_lease()
+        pod = pod_of(self.client.cluster, act.member)
+        run_script(
+            context, pod, shell.script(shell.DISCARD, *script_arguments(act)), what="deleting the old data"
+        )
+        return None
+
+    def _await_streaming(self, context: EngineContext, act: Act, record: Record) -> str:
+        """Return why the member does not stream; "" if it does.
+
+        The check is retried for a while, so that one lost answer does not keep the old data. It is not
+        retried if the wait for the member was already postponed.
+        """
+        was_postponed = entry_of(record, StepKind.REJOIN).state is ActState.POSTPONED
+        deadline = context.clock.monotonic() + (0 if was_postponed else PATIENCE_SECONDS)
+        while True:
+            why = self.client.why_not_streaming(context, act.member)
+            if not why or context.clock.monotonic() > deadline:
+                return why
+            context.clock.sleep(POLL_SECONDS)

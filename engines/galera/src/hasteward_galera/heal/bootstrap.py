@@ -1,0 +1,506 @@
+"""Steps that start a cluster without a Primary component from one member, which the others join."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import NamedTuple
+
+from hasteward import (
+    PERSISTENT_VOLUME_CLAIMS,
+    Act,
+    Captures,
+    ClusterRef,
+    Depth,
+    EngineContext,
+    HastewardError,
+    Known,
+    Memo,
+    Mount,
+    Overtaken,
+    PodRef,
+    Record,
+    RunFailed,
+    StepHandler,
+    Warned,
+    helper_pod,
+    short,
+)
+from hasteward_galera.analyse import (
+    AuthorityDecision,
+    BootstrapChoice,
+    analyse,
+    confirm_bootstrap,
+    confirm_chosen,
+    joining_positions,
+)
+from hasteward_galera.analyse.components import is_serving
+from hasteward_galera.capture import StoppedMember, save_datadir
+from hasteward_galera.collect import collect, read_cluster
+from hasteward_galera.collect.fenced_readings import forget_readings
+from hasteward_galera.diagnose.commands import redirect_primary
+from hasteward_galera.evidence import Evidence, Position
+from hasteward_galera.facts.formatting import listed
+from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, writable_mounts
+from hasteward_galera.facts.objects import name_of, parse_pod
+from hasteward_galera.facts.starting import prepare_argv, restore_argv, settle_argv
+from hasteward_galera.facts.volumes import CLEAR, script
+from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.fence import AwaitIdleOperator, Fence, SetGate, StopAll, SuspendAtOnce
+from hasteward_galera.heal.gate import Gate
+from hasteward_galera.heal.isolation import ClusterStep
+from hasteward_galera.heal.joining import Rejoin
+from hasteward_galera.heal.members import read_now, why_not_joined
+from hasteward_galera.heal.operator_pass import let_pass_end
+from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
+from hasteward_galera.heal.query_rejection import Reject
+from hasteward_galera.heal.transfer_protection import KeepDonors
+from hasteward_galera.heal.volume_steps import run_script
+from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.resources import CONFIG, DATA, claim_of, pod_of
+
+#: attempts to read the positions: one lost answer should not undo the whole repair
+_READ_ATTEMPTS = 3
+#: a helper pod that copies all data ends by itself once nobody uses it
+_HELPER_SECONDS = 24 * 3600
+_IDLE_SECONDS = 600
+#: how long to retry what may resolve by itself
+_PATIENCE_SECONDS = 60.0
+#: prefix of a member's name among the recorded positions: the member must not join with this position
+_CAPTURED_PREFIX = "captured:"
+
+
+def start_handlers(client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:
+    """Return the handler for each kind of step in the bootstrap of a whole cluster."""
+    return {
+        StepKind.SUSPEND: SuspendAtOnce(client),
+        StepKind.GATE: SetGate(client),
+        StepKind.STOP_ALL: StopAll(client),
+        StepKind.HOLD: StopAll(client),
+        StepKind.IDLE: AwaitIdleOperator(client),
+        StepKind.UNFORCE: Unforce(client),
+        StepKind.REJECT: Reject(client),
+        StepKind.CLEAR: ClearStopped(client),
+        StepKind.POSITIONS: RecordPositions(client),
+        StepKind.CAPTURE: CaptureStopped(client, captures),
+        StepKind.JOIN: PrepareFiles(client),
+        StepKind.FIRST: PrepareFiles(client),
+        StepKind.START: Start(client),
+        StepKind.DONORS: KeepDonors(client),
+        StepKind.LEAD: AwaitBootstrap(client),
+        StepKind.REJOIN: JoinFirst(client),
+        StepKind.SETTLE: RemoveBootstrapFiles(client),
+        StepKind.TIDY: TidyAll(client),
+        StepKind.UNLATCH: UnlatchStarted(client),
+    }
+
+
+class Unforce(ClusterStep):
+    """Unsets `forceClusterBootstrapInPod`: the operator would start from that member without a check."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Record the value of `forceClusterBootstrapInPod`, for the undo."""
+        del act, record
+        return {"was": self.client.forced_pod(context)}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Remove `forceClusterBootstrapInPod`, so that the operator bootstraps no member unchecked."""
+        del act, record, memo
+        self.client.force_pod(context, "")
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Restore `forceClusterBootstrapInPod`, unless somebody has set it since."""
+        del act, record
+        if not self.client.forced_pod(context):
+            self.client.force_pod(context, memo["was"])
+
+
+class OpenVolumes(NamedTuple):
+    """A helper pod with a member's volumes. A directory is "" if its PVC does not exist."""
+
+    pod: PodRef
+    data_directory: str
+    config_directory: str
+
+
+class OfflineStep(ClusterStep):
+    """Base of the steps on the volumes of stopped members."""
+
+    @contextlib.contextmanager
+    def open(
+        self, context: EngineContext, member: str, *, write: bool, beside: str = ""
+    ) -> Iterator[OpenVolumes]:
+        """Mount a stopped member's volumes in a helper pod, for the duration of the block.
+
+        Raise Refused if the member has no volume, or if any pod except `beside` uses its volumes.
+        """
+        cluster = self.client.cluster
+        if write:
+            forget_readings(context, cluster)
+        evidence = read_now(context, cluster)
+        member_evidence = evidence.member(member)
+        facts = evidence.cluster
+        claims = context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)
+        existing = {name_of(body) for body in claims}
+        mounted = [mount for mount in writable_mounts(facts, member) if mount.claim in existing]
+        if member_evidence is None or not mounted:
+            raise self.client.refused("no_volume", f"{member} has no volume any more")
+        self.client.free_volumes(context, {mount.claim for mount in mounted}, beside)
+        has_data = any(mount.claim == claim_of(member) for mount in mounted)
+        has_config = facts.shared_volume or any(mount.claim != claim_of(member) for mount in mounted)
+        if not write:
+            mounted = [Mount(mount.claim, mount.path) for mount in mounted]  # read-only by default
+        helper = helper_on(
+            cluster,
+            facts,
+            member_evidence,
+            tuple(mounted),
+            name=f"hasteward-start-{member}-{context.run.id[:8]}",
+            seconds=_HELPER_SECONDS,
+            idle=_IDLE_SECONDS,
+            purpose=f"opening the volumes of {member} by a helper pod",
+        )
+        with helper_pod(context, cluster.namespace, helper) as pod:
+            yield OpenVolumes(
+                pod=pod,
+                data_directory=data_folder(facts) if has_data else "",
+                config_directory=config_folder(facts) if has_config else "",
+            )
+
+
+class RecordPositions(ClusterStep):
+    """Reads the members' final positions, checks the choice against them, and records them in the memo."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Read and record the members' final positions, now that all servers are stopped.
+
+        Raise Refused if they show that the cluster must not be started from the target after all.
+        """
+        del act
+        Fence(self.client).secure(context, record)
+        was_serving = any(entry.act.kind == StepKind.HOLD for entry in record.entries)
+        confirm_target = confirm_chosen if was_serving else confirm_bootstrap
+        watch = partial(Fence(self.client).check, context, record)
+        why = ""
+        for _ in range(_READ_ATTEMPTS):
+            evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster, watch=watch)
+            decision = analyse(evidence).verdict
+            start = confirm_target(evidence, decision, record.target)
+            if isinstance(start, BootstrapChoice):
+                return _positions_memo(decision, start)
+            why = start.reason
+            context.clock.sleep(POLL_SECONDS)
+        text = (
+            f"now that all servers are stopped, the cluster is not started from {record.target.member}: {why}"
+        )
+        raise self.client.refused("changed", text)
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Do nothing: `prepare` has already checked and recorded the positions."""
+
+
+def _positions_memo(decision: AuthorityDecision, start: BootstrapChoice) -> Memo:
+    """Return the members' positions as ``UUID:SEQNO``, for the journal.
+
+    The names of captured members get a prefix. Their positions are only for the manifests of the captures,
+    and they must not join with them.
+    """
+    by_member = joining_positions(decision, start)
+    for name in start.captures:
+        data = decision.holdings[name]
+        if isinstance(data, Known) and data.value.position is not None:
+            by_member[_CAPTURED_PREFIX + name] = data.value.position
+    return {name: f"{position.uuid}:{position.seqno}" for name, position in by_member.items()}
+
+
+def _recorded_position(record: Record, member: str) -> Position | None:
+    """Return the member's final position from the journal, or None if it has to receive all data."""
+    memo = next(entry.memo for entry in record.entries if entry.act.kind == StepKind.POSITIONS)
+    uuid, _, seqno = memo.get(member, "").partition(":")
+    return Position(uuid, int(seqno)) if uuid else None
+
+
+@dataclass(frozen=True, slots=True)
+class CaptureStopped(OfflineStep):
+    """Saves the files of a stopped member as a proven snapshot."""
+
+    captures: Captures
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Capture the member's files. An interrupted capture starts over: only a proven snapshot counts."""
+        del memo
+        Fence(self.client).secure(context, record)
+        position = _recorded_position(record, act.member) or _recorded_position(
+            record, _CAPTURED_PREFIX + act.member
+        )
+        evidence = read_now(context, self.client.cluster)
+        with self.open(context, act.member, write=False) as (pod, data, _):
+            member = StoppedMember(
+                name=act.member,
+                ordinal=int(act.member.rpartition("-")[2]),
+                pod=pod,
+                data=data,
+                image=evidence.cluster.image,
+                position=f"{position.uuid}:{position.seqno}" if position is not None else "",
+            )
+            save_datadir(context, self.captures, member, partial(Fence(self.client).check, context, record))
+
+
+class PrepareFiles(OfflineStep):
+    """Changes the files that decide whether a member starts a cluster or joins one."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Edit the member's files so that it bootstraps the cluster (step `FIRST`) or only joins it.
+
+        Copies of the old files are kept for the undo.
+        """
+        del memo
+        Fence(self.client).secure(context, record)
+        with self.open(context, act.member, write=True) as (pod, data, config):
+            context.check_lease()
+            position = _recorded_position(record, act.member)
+            is_first = act.kind == StepKind.FIRST
+            argv = prepare_argv(data, config, record.run, position, first=is_first)
+            run_script(context, pod, argv, what=f"preparing {act.member}")
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Restore the member's old files. If its server runs by now, just delete the outdated copies."""
+        del memo
+        body = self.client.pod(context, act.member)
+        if body is not None and parse_pod(body).alive:
+            _remove_bootstrap_files(context, self.client, act.member, record.run)
+            return
+        with self.open(context, act.member, write=True, beside=act.member) as (pod, data, config):
+            context.check_lease()
+            argv = restore_argv(data, config, record.run)
+            run_script(context, pod, argv, what=f"restoring the files of {act.member}")
+
+
+class ClearStopped(OfflineStep):
+    """Deletes files that are captured, and on which no server starts."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Delete the member's damaged, already captured files, so that it receives a full state transfer."""
+        del memo
+        Fence(self.client).secure(context, record)
+        with self.open(context, act.member, write=True) as (pod, data, _):
+            context.check_lease()
+            if data:
+                run_script(context, pod, script(CLEAR, data, ""), what=f"removing the files of {act.member}")
+
+
+class Start(ClusterStep):
+    """Lets the StatefulSet create all pods."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Verify the fence: no server may have run since the positions were read."""
+        del act
+        Fence(self.client).secure(context, record)
+        return {}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Remove the scheduling gate and scale up, so that all pods start.
+
+        GaleraReady is set to False first, so that no probe kills a member during its state transfer. Raise
+        Overtaken if a cluster already runs without the bootstrap member.
+        """
+        del memo
+        if not self.client.server_uid(context, act.member) and not _why_down(context, self.client):
+            raise Overtaken(
+                f"somebody has started the cluster without {act.member}, which would start a second one",
+                hint=f"hasteward repair {self.client.cluster.flags}",
+                code="heal.running",
+            )
+        self.client.latch(context, record.run)
+        Gate(self.client).lift(context)
+        self.client.scale(context, int(act.args["replicas"]))
+
+
+def _why_not_bootstrapped(evidence: Evidence, record: Record) -> str:
+    """Return why the bootstrap member does not serve yet, or "" if it does."""
+    name = record.target.member
+    return why_not_joined(evidence, name, (name,))
+
+
+def _why_down(context: EngineContext, client: ClusterClient) -> str:
+    """Return a message if the cluster has no Primary component now, or "" if it has one."""
+    analysis = analyse(read_now(context, client.cluster))
+    return "" if analysis.verdict.components else "no server is Primary any more"
+
+
+class AwaitBootstrap(ClusterStep):
+    """Waits until the bootstrap member serves."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Wait until the bootstrap member is Synced in a Primary component.
+
+        On a timeout the original run fails. A resumed run only warns, so that a new start can be planned.
+        """
+        del memo
+        why = poll_until_done(
+            context,
+            lambda: _why_not_bootstrapped(read_now(context, self.client.cluster), record),
+            context.tuning.heal_seconds,
+            what=f"{act.member} does not serve yet",
+        )
+        if not why:
+            _advise_on_primary_service(context, self.client.cluster, record)
+            return
+        text = f"{act.member} has not started the cluster after {context.tuning.heal_seconds:.0f} s: {why}"
+        if record.run == context.run.id:
+            logs = f"kubectl logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200"
+            raise RunFailed(text, hint=logs, code="heal.not_leading")
+        context.reporter.emit(Warned("heal.not_leading", f"{text}; this start is given up"))
+
+
+def _advise_on_primary_service(context: EngineContext, cluster: ClusterRef, record: Record) -> None:
+    """Tell the user how to redirect the primary Service, if its member needs a full transfer first.
+
+    The suspended operator does not move the Service by itself.
+    """
+    first = record.target.member
+    primary = read_cluster(context, cluster).primary
+    if primary in {"", first} or _recorded_position(record, primary) is not None:
+        return
+    text = (
+        f"Service {cluster.name}-primary leads to {primary}, which has to receive all data first;"
+        f" to use {first} until the repair ends, run: {redirect_primary(cluster, first)}"
+    )
+    context.reporter.emit(Warned("heal.primary_joins", text))
+
+
+class JoinFirst(Rejoin):
+    """Waits until another member is Synced with the bootstrap member."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Wait until the member has joined the bootstrapped cluster.
+
+        Only warn if the cluster is down again or the pod cannot be scheduled: a cluster serves without it.
+        """
+        why = poll_until_done(
+            context,
+            lambda: self._why_unscheduled(context, act.member) or _why_down(context, self.client),
+            _PATIENCE_SECONDS,
+            what=f"{act.member} cannot join",
+        )
+        if why:
+            context.reporter.emit(Warned("heal.not_joined", f"{act.member} has not joined: {why}"))
+            return
+        super().do(context, act, record, memo)
+
+    def _why_unscheduled(self, context: EngineContext, member: str) -> str:
+        """Return why the member has no pod on a node, or "" if it has one."""
+        body = self.client.pod(context, member)
+        if body is None:
+            return f"pod {member} has not been created yet"
+        return "" if parse_pod(body).scheduled else "its pod cannot be scheduled"
+
+
+class RemoveBootstrapFiles(ClusterStep):
+    """Removes the files that were only needed for the bootstrap, in the containers of the running servers."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Remove the bootstrap file and the saved copies from every running member.
+
+        A member that cannot be reached only causes a warning: triage reports a leftover file that matters.
+        """
+        del memo
+        evidence = read_now(context, self.client.cluster)
+        for member in evidence.members:
+            if member.alive:
+                why = poll_until_done(
+                    context,
+                    partial(_remove_bootstrap_files, context, self.client, member.name, record.run),
+                    _PATIENCE_SECONDS if member.name == act.member else 0,
+                    what=f"1-bootstrap.cnf is still on {member.name}",
+                )
+                if why:
+                    text = f"files of the start were not removed from {member.name}: {why}"
+                    context.reporter.emit(Warned("heal.not_tidied", text))
+
+
+def _remove_bootstrap_files(context: EngineContext, client: ClusterClient, member: str, run: str) -> str:
+    """Remove the bootstrap file and this run's saved copies in the member's own container.
+
+    Return "", so that the polling loop can retry this function until it no longer raises.
+    """
+    context.check_lease()
+    pod = pod_of(client.cluster, member)
+    run_script(short(context), pod, settle_argv(DATA, CONFIG, run), what="removing files")
+    return ""
+
+
+class TidyAll(OfflineStep):
+    """Removes the bootstrap files once more after all members had time to join."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Remove the bootstrap files from all members, through a helper pod where a pod is not scheduled.
+
+        No server reads the saved copies, so they can be removed even if the pod starts meanwhile.
+        """
+        let_pass_end(context, self.client, record)
+        RemoveBootstrapFiles(self.client).do(context, act, record, memo)
+        for member in read_now(context, self.client.cluster).members:
+            if not isinstance(member.pod, Known) or member.pod.value.scheduled:
+                continue
+            context.check_lease()
+            try:
+                with self.open(context, member.name, write=True, beside=member.name) as (pod, data, config):
+                    run_script(context, pod, settle_argv(data, config, record.run), what="removing files")
+            except HastewardError as error:
+                text = f"files of the start were not removed from {member.name}: {error.message}"
+                context.reporter.emit(Warned("heal.not_tidied", text))
+
+
+class UnlatchStarted(ClusterStep):
+    """Sets GaleraReady to True, because a resumed operator would otherwise stop all members."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Set GaleraReady to True once the pods are ready, so that the operator leaves them running.
+
+        If no member serves, it stays False: the cluster needs the operator's recovery or another repair.
+        """
+        del act, record, memo
+        if not self.client.is_latched(context):
+            return
+        why = poll_until_done(
+            context,
+            lambda: _why_down(context, self.client),
+            _PATIENCE_SECONDS,
+            what="GaleraReady stays False",
+        )
+        if why:
+            text = f"{why}, so GaleraReady stays False; repair it again"
+            context.reporter.emit(Warned("heal.down_again", text))
+            return
+        self._await_ready(context)
+        self.client.unlatch(context)
+
+    def _await_ready(self, context: EngineContext) -> None:
+        """Wait until the pods of all serving members are ready, and warn on a timeout.
+
+        Probes begin late. Until then the Services have no endpoints, and after 30 s without a ready pod the
+        operator stops all members again.
+        """
+        seconds = context.tuning.heal_seconds
+        why = poll_until_done(
+            context,
+            lambda: _why_not_ready(read_now(context, self.client.cluster)),
+            seconds,
+            what="clients cannot connect yet",
+        )
+        if why:
+            text = f"after {seconds:.0f} s, {why}; if no pod is ready, the operator stops all members again"
+            context.reporter.emit(Warned("heal.not_ready", text))
+
+
+def _why_not_ready(evidence: Evidence) -> str:
+    """Return a message naming the members that serve but whose pods are not ready; "" if there are none."""
+    names = [
+        member.name
+        for member in evidence.members
+        if is_serving(member) and isinstance(member.pod, Known) and not member.pod.value.ready
+    ]
+    return f"the readiness probe of {listed(names)} has not succeeded" if names else ""

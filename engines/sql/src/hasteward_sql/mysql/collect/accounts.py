@@ -1,0 +1,265 @@
+"""Creates the accounts of a snapshot that a server lacks.
+
+The accounts are created before the tables are loaded, and get their grants once everything is live. Until
+then a journal schema lists them. If the run dies in between, the next run drops and recreates these accounts,
+so that none is left with fewer privileges than in the snapshot. An account that somebody has meanwhile given
+a privilege or another password is not dropped.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Collection, Mapping, Sequence
+from itertools import chain
+
+from hasteward import EngineContext, RestoreSource, RunFailed, Warned
+from hasteward_sql.mysql.collect.catalog import (
+    NEW_PREFIX,
+    PUBLIC,
+    Account,
+    account_name,
+    read_account_names,
+    read_accounts,
+    read_public,
+)
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.marks import create_marker_sql, origin_sql, set_mark_sql
+from hasteward_sql.mysql.collect.privilege_checks import missing_grants, without_password_hashes
+from hasteward_sql.mysql.facts.compatibility import without_default_role
+from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.facts.quoting import account as account_sql
+from hasteward_sql.mysql.facts.quoting import encoded, identifier, use
+from hasteward_sql.mysql.facts.scanner import NAME_STR
+
+#: row of the marker table that lists the accounts
+PART = "accounts"
+#: row of the marker table with the `_fingerprint` of each created account
+_FINGERPRINTS = "fingerprints"
+_TO_ROLE = re.compile(rf" TO ({NAME_STR})(?: WITH \w+ OPTION)?$")
+
+
+def journal_name(context: EngineContext) -> str:
+    """Return the name of the schema that lists new accounts until they have their grants.
+
+    It is in lower case, so that ``lower_case_table_names`` does not change it.
+    """
+    return f"{NEW_PREFIX}{context.run.job}_0".lower()
+
+
+def may_create_accounts(context: EngineContext, server: Server) -> bool:
+    """Return whether the user can create accounts, and the journal schema that lists them."""
+    privileges = server.privileges
+    if privileges.lacks(["CREATE USER"]):
+        return False
+    return not privileges.lacks(["CREATE", "INSERT", "DELETE", "DROP"], journal_name(context))
+
+
+def open_journal(context: EngineContext, server: Server, names: Collection[str]) -> None:
+    """Record the accounts that are about to be created, so that the next run can clean up after a crash."""
+    if not names:
+        return
+    journal = journal_name(context)
+    server.run(
+        context,
+        f"CREATE DATABASE {identifier(journal)}",
+        use(journal),
+        create_marker_sql(journal),
+        *origin_sql(context, journal, ""),
+        set_mark_sql(journal, PART, json.dumps(list(names)).encode()),
+        what="writing down which accounts are made",
+    )
+
+
+def create_accounts(context: EngineContext, server: Server, creates: Mapping[str, str]) -> dict[str, str]:
+    """Create accounts from their CREATE statements, and return the default roles of each created account.
+
+    The default roles can be set only after the grants. An account that the server refuses causes a warning.
+    """
+    statements: dict[str, str] = {}
+    default_roles: dict[str, str] = {}
+    for name, create in creates.items():
+        statements[name], default_roles[name] = without_default_role(create)
+    try:
+        if statements:
+            server.load(context, ["".join(statements.values()).encode()], what="the accounts", short=True)
+    except RunFailed:
+        for name, create in statements.items():
+            try:
+                server.load(context, [create.encode()], what=f"account {name}", short=True)
+            except RunFailed as error:
+                _warn(context, f"account {name} was not made", error)
+                del default_roles[name]
+    if default_roles and not server.scratch:
+        _record_fingerprints(context, server, default_roles.keys())
+    return default_roles
+
+
+def _record_fingerprints(context: EngineContext, server: Server, names: Collection[str]) -> None:
+    """Store the new accounts' fingerprints in the journal, so that a later change of password is noticed."""
+    journal = journal_name(context)
+    fingerprints = {account.name: _fingerprint(account) for account in _read_existing(context, server, names)}
+    row = set_mark_sql(journal, _FINGERPRINTS, json.dumps(fingerprints).encode())
+    server.run(context, use(journal), row, what="writing down which accounts were made")
+
+
+def _read_existing(context: EngineContext, server: Server, names: Collection[str]) -> list[Account]:
+    """Read the accounts among `names` that exist on the server."""
+    if not names:
+        return []
+    existing = [pair for pair in read_account_names(context, server) if account_name(*pair) in names]
+    return read_accounts(context, server, existing) if existing else []
+
+
+def _fingerprint(account: Account) -> str:
+    """Return a hash of the account's CREATE statement, kept too short to recover the password from."""
+    return hashlib.sha256(encoded(account.create)).hexdigest()[:4]
+
+
+def untouched_accounts(context: EngineContext, server: Server, marks: Mapping[str, bytes]) -> list[str]:
+    """Return the accounts in a journal's `marks` that are still as a restore created them, without grants.
+
+    Only these may be dropped: somebody has taken over an account with a new privilege or password.
+    """
+    fingerprints = json.loads(marks.get(_FINGERPRINTS, b"{}"))
+    names = []
+    for account in _read_existing(context, server, pending_accounts(marks)):
+        has_no_privileges = all(line.startswith("GRANT USAGE ON *.* ") for line in account.grants)
+        if has_no_privileges and fingerprints.get(account.name) in {None, _fingerprint(account)}:
+            names.append(account.name)
+    return names
+
+
+def apply_grants(
+    context: EngineContext, server: Server, source: RestoreSource, made: Mapping[str, str]
+) -> None:
+    """Give each new account the grants that it has in the snapshot. `made` maps accounts to default roles.
+
+    A grant that the server refuses causes a warning and does not stop the others.
+    """
+    grants = read_grants(source, made)
+    statements = {name: own_grants(name, grants[name]) for name in made}
+    for name, roles in made.items():
+        if roles:
+            statements[name].append(f"SET DEFAULT ROLE {roles} TO {account_sql(*split_account_name(name))}")
+    try:
+        if made:
+            server.run(context, *chain.from_iterable(statements.values()), what="the grants")
+    except RunFailed:
+        for name, account_statements in statements.items():
+            _grant_singly(context, server, name, account_statements)
+
+
+def read_grants(source: RestoreSource, names: Collection[str]) -> Mapping[str, Sequence[str]]:
+    """Return a snapshot's grants by account, for at least the accounts `names`.
+
+    The oldest manifests do not list the grants, which are then read from the dump.
+    """
+    listed = catalog_of(source.manifest).get("rights")
+    if listed is not None:
+        return listed
+    if not names:
+        return {}
+    grants = {}
+    for section, chunks in source.read([f"grants:{name}" for name in names]):
+        text = b"".join(bytes(chunk) for chunk in chunks).decode()
+        grants[section.name] = text.split(";\n")
+    return grants
+
+
+def own_grants(name: str, grants: Sequence[str]) -> list[str]:
+    """Return the lines of SHOW GRANTS that grant something to the account `name` itself.
+
+    For a role, MariaDB also lists the grants of the roles that it inherits, and those may exist already.
+    """
+    lines = [line for line in grants if line.strip()]
+    _, host = split_account_name(name)
+    if host is not None:
+        return lines
+    own = []
+    for line in lines:
+        grantee = _TO_ROLE.search(line)
+        if grantee is None or grantee[1] == identifier(name):
+            own.append(line)
+    return own
+
+
+def _grant_singly(context: EngineContext, server: Server, name: str, statements: Sequence[str]) -> None:
+    """Run the grants of the account `name` one at a time, and warn about each grant that is refused."""
+    for statement in statements:
+        context.check_lease()
+        try:
+            server.run(context, statement, what=f"a grant of {name}")
+        except RunFailed as error:
+            shown = without_password_hashes([statement])[0]
+            _warn(context, f"account {name} lacks what the snapshot gives it: {shown}", error)
+
+
+def _warn(context: EngineContext, text: str, error: RunFailed) -> None:
+    """Emit a warning about an account, followed by the server's own part of `error`."""
+    error_start = error.message.find("ERROR ")
+    context.reporter.emit(Warned("restore.account", f"{text} ({error.message[max(0, error_start) :]})"))
+
+
+def split_account_name(name: str) -> tuple[str, str | None]:
+    """Split ``user@host`` into user and host. The host of a role is None."""
+    user, at, host = name.rpartition("@")
+    return (user, host) if at else (name, None)
+
+
+def old_host_notes(names: Collection[str], old: str, new: str) -> list[str]:
+    """Return a note for each account that is bound to the host name `old`, if the `new` name differs.
+
+    The notes do not suggest RENAME USER, which would leave views and programs without their definer.
+    """
+    if new.lower().partition(".")[0] == old:
+        return []
+    return [
+        f"account {user}@{host} cannot log in from {new}; if it must, create {user}@{new} with its grants"
+        for user, host in map(split_account_name, names)
+        if host and host != "localhost" and host.partition(".")[0] == old
+    ]
+
+
+def drop_accounts_sql(names: Sequence[str]) -> list[str]:
+    """Return the statements that drop these users and roles."""
+    return [
+        f"DROP {'ROLE' if host is None else 'USER'} IF EXISTS {account_sql(user, host)}"
+        for user, host in map(split_account_name, names)
+    ]
+
+
+def compare_accounts(
+    context: EngineContext, server: Server, rights: Mapping[str, Sequence[str]], *, stale: Collection[str]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Compare the server's accounts with `rights`, the grants of each account in a snapshot.
+
+    Return the missing accounts, and a message for each account that exists with fewer privileges. `stale`
+    accounts were left by an interrupted run and are dropped first, so they count as missing. The user that
+    runs the restore is not compared.
+    """
+    pairs = read_account_names(context, server)
+    existing = {account_name(*pair): pair for pair in pairs if account_name(*pair) not in stale}
+    compared = [
+        (user, host) for name, (user, host) in existing.items() if name in rights and user != server.user
+    ]
+    accounts = read_accounts(context, server, compared) if compared else []
+    live_grants = {account.name: account.grants for account in accounts}
+    if PUBLIC in rights:
+        public_grants = read_public(context, server)
+        if public_grants:
+            live_grants[PUBLIC] = tuple(public_grants)
+    messages = []
+    for name, grants in live_grants.items():
+        if missing := missing_grants(rights[name], without_password_hashes(grants)):
+            messages.append(
+                f"account {name} exists, and lacks what the snapshot gives it: {'; '.join(missing)}"
+            )
+    missing_accounts = tuple(name for name in rights if name not in live_grants and name not in existing)
+    return missing_accounts, tuple(messages)
+
+
+def pending_accounts(marks: Mapping[str, bytes]) -> list[str]:
+    """Return the accounts that a journal's `marks` list: an unfinished run still owes them their grants."""
+    return [str(name) for name in json.loads(marks.get(PART, b"[]"))]

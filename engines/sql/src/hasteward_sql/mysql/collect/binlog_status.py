@@ -1,0 +1,66 @@
+"""How to ask MySQL about its binary log, where it differs from MariaDB."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from hasteward import EngineContext
+from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.facts.quoting import account
+from hasteward_sql.mysql.facts.session_settings import CONNECTIONS
+
+#: older logs have no commit times
+OLDEST = (8, 0)
+#: the server's lock, the session that watches the log, the dump, and one that is just ending
+_CONNECTIONS_NEEDED = 4
+_SHOWS_KEYS = "show_gipk_in_create_table_and_information_schema"
+
+
+@dataclass(frozen=True, slots=True)
+class LogEnd:
+    """Where the next transaction will be logged, and the GTIDs so far."""
+
+    file: str
+    offset: int
+    gtids: str
+
+    @classmethod
+    def parse(cls, line: str) -> LogEnd:
+        """Parse a tab-separated row of SHOW BINARY LOG STATUS: file, offset, filters and GTIDs."""
+        file, offset, *_filters, gtids = line.split("\t")
+        return cls(file, int(offset), gtids.replace("\\n", ""))
+
+
+def status_sql(server: Server) -> str:
+    """Return the statement that shows the end of the log and its filters, on either product."""
+    renamed = server.flavour is Flavour.MYSQL and server.release >= (8, 2)
+    return "SHOW BINARY LOG STATUS" if renamed else "SHOW MASTER STATUS"
+
+
+def grant_sql(server: Server, privileges: Sequence[str]) -> str:
+    """Return the statement that gives our user these global privileges."""
+    user, host = server.privileges.account or (server.user, "%")
+    return f"GRANT {', '.join(privileges)} ON *.* TO {account(user, host)}"
+
+
+def omits_replicated(context: EngineContext, server: Server) -> bool:
+    """Return whether the server is a replica that does not log what it replicates."""
+    word = "replica" if server.release >= (8, 0, 26) else "slave"
+    forwards, *channels = server.lines(context, f"SELECT @@log_{word}_updates; SHOW {word} STATUS")
+    return forwards == "0" and bool(channels)
+
+
+def position_obstacle(context: EngineContext, server: Server) -> str:
+    """Return why no dump of this MySQL server can get a binary log position; "" if nothing prevents it."""
+    if server.release < OLDEST:
+        return "that needs MySQL 8.0 or newer"
+    if not server.privileges.has_any(["REPLICATION CLIENT", "SUPER"]):
+        return f"{server.user} may not see it: {grant_sql(server, ['REPLICATION CLIENT'])}"
+    if 0 < int(server.found.get(CONNECTIONS, "0")) < _CONNECTIONS_NEEDED:
+        return f"{server.user} needs a {CONNECTIONS} of at least {_CONNECTIONS_NEEDED} to find it"
+    if omits_replicated(context, server):
+        return "without log_replica_updates, the log lacks the writes of other servers"
+    if server.table(context, f"SHOW VARIABLES LIKE '{_SHOWS_KEYS}'") == [[_SHOWS_KEYS, "OFF"]]:
+        return f"a dump lacks the generated primary keys that the log has: SET PERSIST {_SHOWS_KEYS} = ON"
+    return ""

@@ -1,0 +1,605 @@
+"""Talks to a server through its own client programs.
+
+The password is passed on standard input, never as an argument.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+
+from hasteward import (
+    FED_DESCRIPTOR,
+    Algorithm,
+    Captured,
+    DependencyError,
+    EngineContext,
+    HastewardError,
+    Place,
+    Question,
+    Refused,
+    RunFailed,
+    StreamProof,
+    capture,
+    capture_each,
+    upload,
+)
+from hasteward_sql.address import Address, Tls
+from hasteward_sql.login import connection_hint
+from hasteward_sql.mysql.facts.privileges import Privileges
+from hasteward_sql.mysql.facts.quoting import account, option_file, script
+from hasteward_sql.mysql.facts.rejections import Omissions
+from hasteward_sql.mysql.facts.session_settings import (
+    ADMINS,
+    FIRST_STATEMENT,
+    LIMIT,
+    NAMES,
+    ORIGINAL_LIMIT,
+    PARTIAL_REVOKES,
+    RESTRICTED,
+    SessionPurpose,
+    set_statement,
+)
+
+#: Finds the client programs, runs the query ("$@") and prints the help of the dump program, all in one exec
+#: to save round trips. If both kinds are installed, a MySQL server (no "MariaDB" in its version, here in
+#: hexadecimal) is dumped with the MySQL programs. The help lacks the tables that option files leave out, so
+#: these follow it, one a line; the other options are not printed, because a password may be among them.
+#: The client reads ~/.my.cnf after our option file, so a password in it would win. Where there are both, the
+#: script only prints "@files" and the option files that the client reads, for `Server.option_files`.
+FIND_PROGRAMS = """have() { command -v "$1" >/dev/null 2>&1; }
+c= d=
+for n in mariadb mysql; do have "$n" && { c=$n; break; }; done
+for n in mariadb-dump mysqldump; do have "$n" && { d=$n; break; }; done
+[ -n "$c" ] && [ -n "$d" ] || { echo "${c:--} ${d:--}"; exit 0; }
+case $1 in --defaults-extra-file=*) if [ -r ~/.my.cnf ]; then
+  echo @files
+  "$c" --help </dev/null | while read -r l; do
+    case $l in 'Default options are read'*) read -r l ;; *) continue ;; esac
+    while case $l in *.cnf*) ;; *) false ;; esac; do
+      f=${l%%.cnf*}.cnf l=${l#*.cnf}
+      f=${f# }
+      [ "$f" != '~/.my.cnf' ] || f=~/.my.cnf
+      [ ! -r "$f" ] || printf '%s\\n' "$f"
+    done
+  done
+  exit 0
+fi ;; esac
+a=$("$c" "$@")
+r=$?
+case $r$a in
+  0*4D617269614442*) ;;
+  0*) have mysql && have mysqldump && c=mysql d=mysqldump ;;
+esac
+echo "$c $d"
+[ "$r" = 0 ] || exit "$r"
+printf '%s\\n@@\\n' "$a"
+"$d" --help </dev/null
+o=$("$d" --print-defaults </dev/null)
+while case $o in *-ignore[-_]table*) ;; *) false ;; esac; do
+  o=${o#*-ignore[-_]table}
+  printf 'ignore-table%s\\n' "${o%% --*}"
+done
+exit 0"""
+#: MariaDB and MySQL both accept these statements and return the variables that they have
+_SERVER_FACTS = (
+    "SELECT {}, {}, {}, {}; SHOW GLOBAL VARIABLES LIKE 'wsrep_on';"
+    " SHOW SESSION VARIABLES WHERE Variable_name IN ({}); SHOW GRANTS"
+)
+#: above any server's own limit, so that only the server's limit counts
+_PACKET = "--max-allowed-packet=1G"
+#: option files are read for the connection; their other options must not hide errors or change an answer
+_OVERRIDES = ("--skip-force", "--skip-safe-updates", "--skip-show-warnings", "--skip-table")
+_DUMPER_VERSION = re.compile(rb" (\d+\.\d+\.\d+)(?:-\d+)?-MariaDB")
+#: the default host in the help of the dump program, taken from its option files
+_HOST = re.compile(rb"^host +(?!\(No default value\))(\S+)", re.MULTILINE)
+
+#: Runs the function `work`. Every $t seconds the client command in "$@" sends SELECT 1 and, if it succeeds,
+#: prints a line: a long silent statement then counts as progress, and a server that hangs still hits the
+#: stall timeout. The option file arrives once and is needed many times, so it is kept in $f, and given on
+#: descriptors 0 and 7. Each process is waited for by its own parent, so none is left as a zombie.
+#: A new child of a shell that traps TERM can lose that signal, and would then never end. So the trap is set
+#: after the heartbeat has started, and the heartbeat ends its own child with KILL.
+_HEARTBEAT = r"""shift 2
+{
+  trap 'kill -KILL "$!"; wait; exit' TERM
+  while :; do
+    sleep "$t" &
+    wait "$!"
+    printf '%s\n' "$f" | "$@" --connect-timeout=5 -e 'SELECT 1' 7<&0 &
+    wait "$!" && echo >&3
+  done
+} 3>&2 >/dev/null 2>&1 &
+k=$!
+trap : TERM
+{ printf '%s\n' "$f" | work "$@"; } 4<&0
+r=$?
+{ kill "$k"; wait "$k"; } 2>/dev/null
+exit "$r"
+"""
+#: for the query $2, with the option file on standard input
+WITH_HEARTBEAT = 't=$1 q=$2 f=$(cat); work() { exec "$@" -e "$q"; }\n' + _HEARTBEAT
+#: for an `upload`, which may be too long or too private for an argument; $2 is the option file
+_UPLOAD_WITH_HEARTBEAT = 't=$1 f=$(cat "$2"); work() { exec "$@" 7<&0 <&4; }\n' + _HEARTBEAT
+#: heartbeats per stall timeout
+_HEARTBEATS = 4
+
+#: MariaDB's client repeats a failed statement before its error: it is long, and may hold rows or passwords
+_ECHO = re.compile(r"\A.*\n-{14}\n\n(?=ERROR )", re.DOTALL)
+#: a client's warning about a --loose option that only the other product knows
+_UNKNOWN = re.compile(r"^.*unknown (?:option|variable) '(?:--)?loose-.*\n", re.MULTILINE)
+_TLS_OF_MYSQL = {
+    Tls.DISABLE: ("ssl-mode=DISABLED",),
+    Tls.REQUIRE: ("ssl-mode=REQUIRED",),
+    Tls.VERIFY: ("ssl-mode=VERIFY_IDENTITY",),
+}
+_TLS_OF_MARIADB = {
+    Tls.DISABLE: ("ssl-verify-server-cert=0", "ssl=0"),
+    Tls.REQUIRE: ("ssl-verify-server-cert=0", "ssl=1"),
+    Tls.VERIFY: ("ssl-verify-server-cert=1", "ssl=1"),
+}
+#: since this version of MariaDB, SUPER does not include SET USER
+_SUPER_SPLIT = (11,)
+_ESCAPED = re.compile(r"\\(.)")
+Row = tuple[str | None, ...]
+
+
+def release(version: str) -> tuple[int, ...]:
+    """Return the numeric parts of a version: (10, 11, 6) for ``10.11.6-MariaDB``."""
+    numbers = []
+    for part in version.split("-", maxsplit=1)[0].split("."):
+        if not part.isdigit():
+            break
+        numbers.append(int(part))
+    return tuple(numbers)
+
+
+class Flavour(StrEnum):
+    """The product that a server runs."""
+
+    MARIADB = "MariaDB"
+    MYSQL = "MySQL"
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """A server that has answered a query. MariaDB and MySQL name their client programs differently."""
+
+    place: Place
+    user: str
+    client: str
+    dumper: str
+    dumper_help: bytes
+    flavour: Flavour
+    version: str
+    lower_case: int
+    algorithm: Algorithm
+    galera: bool = False
+    password: str = field(repr=False, default="")
+    #: session variables that matter to us, as a new session gets them; empty before the first query
+    found: Mapping[str, str] = field(default_factory=dict)
+    #: the server's time zone; "" means that of the host
+    zone: str = ""
+    #: the user's grants, as SHOW GRANTS prints them
+    grants: tuple[str, ...] = ()
+    address: Address = field(default_factory=Address)
+    #: whether this is a temporary server, as for a restore test, which nobody else uses
+    scratch: bool = False
+    #: if known, the client's option files: ours then includes them, so that its password comes last
+    option_files: tuple[str, ...] = ()
+    #: the other servers of its cluster, where a run may ask them
+    peers: tuple[Server, ...] = ()
+    #: the time that our sessions take for the present, in seconds; 0 for the real one
+    timestamp: int = 0
+    #: the objects that the restore into this server has skipped
+    omissions: Omissions = field(default_factory=Omissions, compare=False, repr=False)
+
+    @property
+    def where(self) -> str:
+        """The server's name in messages."""
+        return self.address.seen_from(self.place)
+
+    @property
+    def privileges(self) -> Privileges:
+        """The privileges of the connected user."""
+        return Privileges(self.grants, wildcards=self.found.get(PARTIAL_REVOKES) != "ON")
+
+    @property
+    def grantee(self) -> str:
+        """The user's account, as a GRANT names it."""
+        return account(*(self.privileges.account or (self.user, "%")))
+
+    @property
+    def sees_accounts(self) -> bool:
+        """Whether the user can read the schema ``mysql``: accounts, their grants, and remote servers."""
+        return not self.privileges.lacks(["SELECT"], "mysql")
+
+    @property
+    def sets_definers(self) -> bool:
+        """Whether the user can create views and programs for other accounts."""
+        enough = ["SET USER", "SET_USER_ID", "SET_ANY_DEFINER"]
+        if self.flavour is Flavour.MYSQL or self.release < _SUPER_SPLIT:
+            enough.append("SUPER")
+        return self.privileges.has_any(enough)
+
+    @property
+    def feed(self) -> str:
+        """The text of the option file that gives the client its password; "" without a password."""
+        if not self.password:
+            return ""
+        included = "".join(f"!include {file}\n" for file in self.option_files)
+        return included + option_file(self.password)
+
+    @property
+    def release(self) -> tuple[int, ...]:
+        """The server's version as numbers, such as (10, 11, 6)."""
+        return release(self.version)
+
+    def words(self, program: str, options: Sequence[str], *, password_file: str) -> list[str]:
+        """Return the command line for a client program. The option file must be the first option."""
+        option = "--defaults-file" if self.option_files else "--defaults-extra-file"
+        first = [f"{option}={password_file}"] if self.password else []
+        return [program, *first, *self.connection(), "--default-character-set=utf8mb4", _PACKET, *options]
+
+    def connection(self) -> list[str]:
+        """Return the client options for user, address and TLS."""
+        return [f"--user={self.user}", *self._address_options(), *self._tls_options()]
+
+    def _address_options(self) -> list[str]:
+        """Return the client options that select the server's socket, or its host and port.
+
+        Without --protocol, "localhost" would mean the socket, whatever the port.
+        """
+        address = self.address
+        if address.socket:
+            return ["--protocol=socket", "--host=localhost", f"--socket={address.host}"]
+        if not address:
+            return []
+        options = ["--protocol=tcp", f"--host={address.host or 'localhost'}"]
+        if address.port:
+            options.append(f"--port={address.port}")
+        return options
+
+    def _tls_options(self) -> list[str]:
+        """Return the client options for TLS, which differ between MariaDB and MySQL.
+
+        At the first query the client is not known yet, so it gets both sets, marked as --loose.
+        """
+        address = self.address
+        files = {"ca": address.ca, "cert": address.cert, "key": address.key or address.cert}
+        file_options = [f"--ssl-{name}={file}" for name, file in files.items() if file]
+        tls = address.tls
+        if tls is None:
+            return file_options
+        if not self.dumper_help:
+            settings = [f"loose-{setting}" for setting in _TLS_OF_MARIADB[tls] + _TLS_OF_MYSQL[tls]]
+        elif b"--ssl-mode" in self.dumper_help:
+            settings = list(_TLS_OF_MYSQL[tls])
+        else:
+            settings = list(_TLS_OF_MARIADB[tls])
+        return file_options + [f"--{setting}" for setting in settings]
+
+    def asking(self, purpose: SessionPurpose = SessionPurpose.ASKING) -> list[str]:
+        """Return the client options that override option files and set up the session for `purpose`."""
+        init_command = (
+            set_statement(self.found, purpose, galera=self.galera) if self.found else FIRST_STATEMENT
+        )
+        if self.timestamp:
+            prefix = "," if init_command else "SET"
+            init_command += f"{prefix} timestamp = {self.timestamp}"
+        options = list(_OVERRIDES)
+        if init_command:
+            options.append(f"--init-command={init_command}")
+        return options
+
+    def dump_words(self, options: Sequence[str]) -> list[str]:
+        """Return the command line of the dump program, which reads the password from standard input."""
+        words = [*self._dump_settings(), *options]
+        return self.words(self.dumper, words, password_file="/dev/stdin")  # noqa: S106 - not a password
+
+    def _dump_settings(self) -> list[str]:
+        """Return the options that set the dump program's session variables. Raise Refused if it has none.
+
+        If MariaDB's program lacks --init-command, it accepts the command in a connection string for --host.
+        """
+        has_option = b"init-command" in self.dumper_help
+        by_host = self._takes_connection_string()
+        begin = set_statement(self.found, SessionPurpose.DUMPING, timeouts=has_option or by_host)
+        if not begin:
+            return []
+        if has_option:
+            return [f"--init-command={begin}"]
+        if by_host or self.flavour is Flavour.MARIADB:
+            if host := self._host():
+                return [f"--host=host={host};init-command={{{begin}}}"]
+            # without a host it uses the socket
+            return [f"--host=init-command={{{begin}}}"]
+        raise Refused(
+            f"the server gives every session settings that change a dump, and {self.dumper} cannot change"
+            f" them: {begin}",
+            hint="set them with SET GLOBAL while the backup runs, or install a newer mysqldump",
+            code="dump.settings",
+        )
+
+    def _takes_connection_string(self) -> bool:
+        """Return whether the dump program accepts a connection string as --host.
+
+        MariaDB's program does in the releases with Connector/C 3.3 or newer.
+        """
+        version = _DUMPER_VERSION.search(self.dumper_help)
+        numbers = release(version[1].decode()) if version else ()
+        return numbers >= (10, 11) or (10, 6, 12) <= numbers < (10, 7)
+
+    def _host(self) -> str:
+        """Return the host that the dump program connects to; "" for the socket."""
+        if not self.address:
+            configured = _HOST.search(self.dumper_help)
+            return configured[1].decode() if configured else ""
+        if self.address.socket:
+            return ""
+        return self.address.host or "localhost"
+
+    def rows(self, context: EngineContext, sql: str) -> list[Row]:
+        """Return the rows of a query whose columns are all wrapped in `as_hex`, or raise RunFailed."""
+        return [_decode_row(line) for line in self.plain(context, sql).splitlines()]
+
+    def lines(self, context: EngineContext, sql: str) -> list[str]:
+        """Return the unescaped lines of a statement with one column, such as SHOW GRANTS."""
+        return [_ESCAPED.sub(_unescape, line) for line in self.plain(context, sql).split("\n") if line]
+
+    def table(self, context: EngineContext, sql: str) -> list[list[str]]:
+        """Return the unescaped rows of a statement with several columns. NULL arrives as the text "NULL"."""
+        return [
+            [_ESCAPED.sub(_unescape, part) for part in line.split("\t")]
+            for line in self.plain(context, sql).split("\n")
+            if line
+        ]
+
+    def plain(self, context: EngineContext, sql: str) -> str:
+        """Return the output of statements in the client's batch format, or raise RunFailed."""
+        return self._checked_output(self.attempt(context, sql))
+
+    def attempt(self, context: EngineContext, sql: str) -> Captured:
+        """Run statements up to the first that fails, and return the client's output and exit status."""
+        command = self._query_command(sql)
+        return capture(context, command.place, command.argv, feed=command.feed)
+
+    def _query_command(self, sql: str) -> Question:
+        """Return the client command that runs `sql` in batch mode, with the password on standard input."""
+        options = [*self.asking(), "--batch", "--skip-column-names", "-e", sql]
+        argv = self.words(self.client, options, password_file="/dev/stdin")  # noqa: S106 - not a password
+        return Question(self.place, argv, self.feed)
+
+    def _checked_output(self, answer: Captured) -> str:
+        """Return the client's output as text. Raise RunFailed with its error message if it has failed."""
+        if answer.exit_status != 0:
+            reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
+            raise RunFailed(
+                f"{self.client} in {self.where} exited with {answer.exit_status}: {reason}",
+                hint=connection_hint(reason, self.place, given=bool(self.password)),
+                code="sql.failed",
+            )
+        # a literal in a definition may be in another character set, or binary
+        return answer.stdout.decode(errors="surrogateescape")
+
+    def load(
+        self,
+        context: EngineContext,
+        chunks: Iterable[bytes | memoryview],
+        *,
+        what: str,
+        schema: str = "",
+        short: bool = False,
+        known: str = "",
+        force: bool = False,
+        silent: bool = False,
+    ) -> StreamProof:
+        """Pipe SQL into the client, which stops at the first error unless `force` is set.
+
+        `short` and `known` are passed to `upload`. With `silent`, a heartbeat lets a few statements run for
+        any time without output, as long as the server still answers other connections. The client's echo of a
+        failed statement is removed from the error, because it may hold rows or passwords.
+        """
+        # without --comments the client removes those in the bodies of stored programs
+        options = [*self.asking(SessionPurpose.WRITING), "--batch", "--binary-mode", "--comments"]
+        if force:
+            options.append("--force")
+        if schema:
+            options.append(f"--database={schema}")
+        argv = self.words(self.client, options, password_file=FED_DESCRIPTOR)
+        if silent:
+            password_file = FED_DESCRIPTOR if self.feed else "/dev/null"
+            argv = [
+                "sh",
+                "-c",
+                _UPLOAD_WITH_HEARTBEAT,
+                "sh",
+                _heartbeat_interval(context),
+                password_file,
+                *argv,
+            ]
+        try:
+            return upload(
+                context,
+                self.place,
+                argv,
+                chunks,
+                what=what,
+                algorithm=self.algorithm,
+                feed=self.feed,
+                short=short,
+                known=known,
+            )
+        except RunFailed as error:
+            if head := re.match(r".*? exited with \d+: ", error.message):
+                message = head[0] + _ECHO.sub("", error.message[head.end() :])
+                raise RunFailed(message, hint=error.hint, code=error.code) from None
+            raise
+
+    def run(self, context: EngineContext, *statements: str, what: str) -> None:
+        """Run these statements in one session."""
+        self.load(context, [script(statements)], what=what, short=True)
+
+
+def _heartbeat_interval(context: EngineContext) -> str:
+    """Return the seconds between two heartbeats, as an argument for the shell script."""
+    return str(max(1, int(context.tuning.stall_seconds / _HEARTBEATS)))
+
+
+def plain_each(context: EngineContext, servers: Sequence[Server], sql: str) -> list[str]:
+    """Run `Server.plain` on many servers in parallel; the first error is raised.
+
+    A statement may run silently for any time, as long as its server still answers other connections.
+    """
+    questions = []
+    for server in servers:
+        file = "/dev/stdin"
+        options = [*server.asking(), "--batch", "--skip-column-names"]
+        words = server.words(server.client, options, password_file=file)
+        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", _heartbeat_interval(context), sql, *words]
+        questions.append(Question(server.place, argv, server.feed))
+    answers = capture_each(context, questions)
+    outputs = []
+    for server, answer in zip(servers, answers, strict=True):
+        if isinstance(answer, HastewardError):
+            raise answer
+        outputs.append(server._checked_output(answer))  # noqa: SLF001  its own
+    return outputs
+
+
+def as_hex(expression: str) -> str:
+    """Wrap an SQL expression in HEX(), so that `Server.rows` can decode any content and recognise NULL."""
+    return f"HEX(CONVERT({expression} USING utf8mb4))"
+
+
+def _unescape(match: re.Match[str]) -> str:
+    """Return the character for a backslash escape in the client's batch output."""
+    return {"n": "\n", "t": "\t", "0": "\0"}.get(match[1], match[1])
+
+
+def _decode_row(line: str) -> Row:
+    """Decode a line of tab-separated hexadecimal columns. NULL becomes None."""
+    return tuple(None if part == "NULL" else bytes.fromhex(part).decode() for part in line.split("\t"))
+
+
+def one_line(text: str) -> str:
+    """Return the end of a program's output on one line, for an error message."""
+    return " ".join(text.split())[-500:]
+
+
+def connect(
+    context: EngineContext, place: Place, *, user: str, password: str, address: Address | None = None
+) -> Server:
+    """Find the client programs in `place`, and read the server's version, settings and the user's grants.
+
+    Raise DependencyError if a program is missing, and RunFailed if the connection fails.
+    """
+    # just enough to build the first command; its answer replaces the placeholders
+    blank = Server(
+        place=place,
+        user=user,
+        client="sh",
+        dumper="",
+        dumper_help=b"",
+        flavour=Flavour.MYSQL,
+        version="",
+        lower_case=0,
+        algorithm=Algorithm.SHA256,
+        password=password,
+        address=address or Address(),
+    )
+    requires_tls = blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}
+    blank, answer = _find_programs(context, blank, _facts_sql(requires_tls=requires_tls))
+    programs, _, output = answer.stdout.partition(b"\n")
+    client, _, dumper = programs.decode().partition(" ")
+    if "-" in {client, dumper}:
+        raise DependencyError(
+            f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
+            hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
+            code="sql.no_client",
+        )
+    blank = replace(blank, client=client, dumper=dumper, algorithm=answer.algorithm)
+    blank._checked_output(answer)  # noqa: SLF001  its own
+    server = _with_facts(blank, output, requires_tls=requires_tls)
+    if server.privileges.unlimited:
+        return server
+    server = replace(server, grants=_read_grants(context, server))
+    if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
+        settable = {name: value for name, value in server.found.items() if name not in RESTRICTED}
+        return replace(server, found=settable)
+    return server
+
+
+def _facts_sql(*, requires_tls: bool) -> str:
+    """Return the first query to a server: its version, its settings, the grants, and the TLS cipher."""
+    variables = ", ".join(f"'{name}'" for name in NAMES)
+    columns = ("VERSION()", "@@lower_case_table_names", ORIGINAL_LIMIT, "@@global.time_zone")
+    sql = _SERVER_FACTS.format(*map(as_hex, columns), variables)
+    if requires_tls:
+        sql += "; SHOW SESSION STATUS LIKE 'Ssl_cipher'"
+    return sql
+
+
+def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
+    """Complete `blank` from `output`: the answer to `_facts_sql`, a line ``@@``, and the dump program's help.
+
+    Raise RunFailed if TLS is required and the connection was not encrypted.
+    """
+    facts, _, dumper_help = output.partition(b"\n@@\n")
+    first_line, *lines = facts.decode().split("\n")
+    version, lower_case, limit, zone = _decode_row(first_line)
+    variables = dict(line.split("\t", 1) for line in lines if re.match(r"\w+\t", line))
+    variables[LIMIT] = str(limit)
+    # MariaDB's client continues without TLS if it need not verify a certificate
+    if requires_tls and not variables.pop("Ssl_cipher", ""):
+        raise RunFailed(
+            f"the server in {blank.where} does not offer TLS",
+            hint="give it a certificate, or connect with --db-tls disable",
+            code="sql.failed",
+        )
+    return replace(
+        blank,
+        dumper_help=dumper_help,
+        flavour=Flavour.MARIADB if "mariadb" in str(version).lower() else Flavour.MYSQL,
+        version=str(version),
+        lower_case=int(lower_case or 0),
+        galera=variables.pop("wsrep_on", "") == "ON",
+        found=variables,
+        zone="" if zone in {None, "SYSTEM"} else str(zone),
+        grants=tuple(line for line in lines if line.startswith(("GRANT ", "REVOKE "))),
+    )
+
+
+def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Server, Captured]:
+    """Run the script `FIND_PROGRAMS` with the query `sql`, and return the server and the script's output.
+
+    If a ~/.my.cnf could override our password, the script only lists the client's option files. They are then
+    added to the server, and the script runs again.
+    """
+    question = blank._query_command(sql)  # noqa: SLF001  its own
+    argv = list(question.argv)
+    if blank.address:
+        # the client would otherwise wait minutes for a host that drops packets
+        argv.append("--connect-timeout=10")
+    answer = capture(context, blank.place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=question.feed)
+    if not answer.stdout.startswith(b"@files\n"):
+        return blank, answer
+    if files := tuple(answer.stdout.decode(errors="surrogateescape").splitlines()[1:]):
+        return _find_programs(context, replace(blank, option_files=files), sql)
+    raise RunFailed(
+        f"the client in {blank.place} cannot read its option files: {one_line(answer.stderr)}",
+        code="sql.failed",
+    )
+
+
+def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:
+    """Read the user's grants including its active roles, with names quoted as in our later sessions."""
+    sql = "SHOW GRANTS"
+    has_roles = any(" ON " not in line for line in server.grants)
+    if server.flavour is Flavour.MYSQL and has_roles:
+        ((roles,),) = server.rows(context, f"SELECT {as_hex('CURRENT_ROLE()')}")
+        if roles and roles != "NONE":
+            sql += f" FOR CURRENT_USER() USING {roles}"
+    return tuple(server.lines(context, sql))

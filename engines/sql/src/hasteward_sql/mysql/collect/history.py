@@ -1,0 +1,267 @@
+"""Reads what restores have left in a server, and keeps the record of runs in ``hasteward_schema``.
+
+Each version of the record is a new table, written with that schema selected. So a replica applies either all
+of its statements or none, and does not need an earlier version. A replica that was filled from a backup has
+no earlier version.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from hasteward import EngineContext, HastewardError, KeptBy, Restores, RunSubject, ServerShare
+from hasteward_sql.mysql.collect.catalog import (
+    MARKER_TABLE,
+    RECORD,
+    Schema,
+    read_all_marks,
+    read_rows,
+    read_schemas,
+)
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.marks import (
+    KeptSchema,
+    create_marker_sql,
+    filled_schema,
+    incomplete_schemas,
+    is_obsolete,
+    kept_and_loading,
+    mark_text,
+    set_mark_sql,
+)
+from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
+from hasteward_sql.mysql.facts.quoting import identifier, qualified, use
+
+_TABLE_PREFIX = "record_"
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """The schemas of a server, and everything that earlier restores have left in it."""
+
+    schemas: Mapping[str, Schema]
+    #: The rows of the marker tables, by schema.
+    marks: Mapping[str, Mapping[str, bytes]]
+    #: Everything that can be undone.
+    kept: Sequence[KeptSchema]
+    #: The schemas that are loaded under a temporary name, each with the ID of its run.
+    loading: Mapping[str, str]
+    restores: Restores
+    #: The part of the server that belongs to this cluster.
+    share: ServerShare = field(default_factory=ServerShare)
+
+    def concerns(self, run: str) -> bool:
+        """Return whether `run` may have worked on this cluster's schemas, in a server that clusters share."""
+        return self.share.concerns(self.restores.subjects.get(run))
+
+    def of_other_clusters(self, restored: Iterable[str] = ()) -> set[str]:
+        """Return the schemas that runs of other clusters have marked, which a clean-up must leave alone.
+
+        A run that worked on a schema that is being `restored` now is not spared, because its half-done swap
+        would block the restore.
+        """
+        needed = set(restored)
+        runs = set()
+        for run, subject in self.restores.subjects.items():
+            if not self.concerns(run) and needed.isdisjoint(subject.databases):
+                runs.add(run)
+        return {name for name, marks in self.marks.items() if mark_text(marks, "run") in runs}
+
+
+def read_survey(context: EngineContext, server: Server) -> Survey:
+    """Read the schemas, their marker tables and the record of runs, to see what can be undone or removed."""
+    schemas = read_schemas(context, server)
+    marks = read_all_marks(context, server, schemas)
+    record = _read_record(context, server, schemas)
+    kept, loading = kept_and_loading(marks)
+    # A schema without a marker table is certainly hasteward's only if it is empty.
+    loading = {
+        name: run
+        for name, run in loading.items()
+        if MARKER_TABLE in schemas[name].tables or schemas[name].empty
+    }
+    undone = {(entry.of, entry.live) for entry in kept if not entry.half}
+    kept = [entry for entry in kept if not is_obsolete(marks[entry.name], schemas)]
+    for entry in _filled_schemas(marks, record):
+        if entry.live in schemas and (entry.run, entry.live) not in undone:
+            kept.append(entry)
+    keepers = (KeptBy(entry.job, entry.run, entry.undo) for entry in kept)
+    restores = replace(
+        Restores.read(_restores_text(record), keepers), subjects=_subjects_from_marks(marks, kept)
+    )
+    restores = restores.with_subjects(record.get("subjects", b"").decode(errors="replace"))
+    return Survey(schemas, marks, kept, loading, restores, _local_share(context.share, server))
+
+
+def _filled_schemas(
+    marks: Mapping[str, Mapping[str, bytes]], record: Mapping[str, bytes]
+) -> list[KeptSchema]:
+    """Return an entry for each missing or empty schema that a restore has filled or begun to fill."""
+    by_schema = {entry.live: entry for entry in incomplete_schemas(marks)}
+    for entry in _parse_filled(record):
+        # The schema may have been emptied since, and another run may have begun to load it.
+        loading_run = mark_text(marks.get(entry.live, {}), "run")
+        if loading_run in {"", entry.run}:
+            by_schema[entry.live] = entry
+    return list(by_schema.values())
+
+
+def _subjects_from_marks(
+    marks: Mapping[str, Mapping[str, bytes]], kept: Sequence[KeptSchema]
+) -> dict[str, RunSubject]:
+    """Infer from the marker tables which schemas each run worked on. Older releases did not record that."""
+    schemas: dict[str, set[str]] = {}
+    for rows in marks.values():
+        if "run" in rows and "live" in rows:
+            schemas.setdefault(mark_text(rows, "run"), set()).add(mark_text(rows, "live"))
+    for entry in kept:
+        if entry.run in schemas:
+            schemas[entry.run].update([entry.live, *entry.beside])
+        if entry.of:
+            schemas.setdefault(entry.of, set()).add(entry.live)
+    return {run: RunSubject(tuple(sorted(names))) for run, names in schemas.items()}
+
+
+def _local_share(share: ServerShare, server: Server) -> ServerShare:
+    """Return `share` with its schema names in lower case, if the server has lower_case_table_names."""
+    if not server.lower_case:
+        return share
+    selected = tuple(name.lower() for name in share.selection.databases)
+    excluded = tuple(name.lower() for name in share.selection.exclude_databases)
+    return replace(share, selection=replace(share.selection, databases=selected, exclude_databases=excluded))
+
+
+def recorded_runs(context: EngineContext, server: Server) -> tuple[str, ...]:
+    """Return the IDs of the runs in the server's record, oldest first."""
+    record = _read_record(context, server, read_schemas(context, server, RECORD))
+    return Restores.read(_restores_text(record)).after("")
+
+
+def _restores_text(rows: Mapping[str, bytes]) -> str:
+    """Return the record's list of runs in the form that `Restores.read` parses, or "" if it has none."""
+    return rows.get("restores", b"").decode(errors="replace")
+
+
+def _parse_filled(rows: Mapping[str, bytes]) -> list[KeptSchema]:
+    """Return the record's entries for schemas that were missing or empty before a restore filled them."""
+    try:
+        stored = json.loads(rows.get("filled", b"[]"))
+        return [
+            filled_schema(live, run, job, made=made, beside=beside) for live, run, job, made, beside in stored
+        ]
+    except (ValueError, TypeError):  # a damaged record must not stop a restore
+        return []
+
+
+def _versions(schemas: Mapping[str, Schema]) -> list[int]:
+    """Return the version numbers of the record's tables (``record_7``), in ascending order."""
+    tables = schemas[RECORD].tables if RECORD in schemas else ()
+    numbers = (name.removeprefix(_TABLE_PREFIX) for name in tables)
+    return sorted(int(number) for number in numbers if number.isdecimal())
+
+
+def _read_record(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> dict[str, bytes]:
+    """Return the rows of the newest record of runs, or {} if there is none or the user may not read it."""
+    versions = _versions(schemas)
+    if not versions or server.privileges.lacks(["SELECT"], RECORD):
+        return {}
+    return read_rows(context, server, RECORD, f"{_TABLE_PREFIX}{versions[-1]}")
+
+
+def may_record(server: Server) -> bool:
+    """Return whether the user has the privileges to write the record of runs.
+
+    The grant that lets a user replace a schema covers the record too.
+    """
+    return not server.privileges.lacks(TABLE_PRIVILEGES, RECORD)
+
+
+class Recorder:
+    """Adds the current run, which works on `schemas`, to the server's record of runs.
+
+    `survey` must have been read while the lock was held.
+    """
+
+    def __init__(
+        self, context: EngineContext, server: Server, survey: Survey, schemas: Iterable[str] = ()
+    ) -> None:
+        self._context = context
+        self._server = server
+        self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas))
+        self._filled = [entry for entry in survey.kept if not entry.name]
+        self._versions = _versions(survey.schemas)
+        self._swapped = False
+
+    def begun(self) -> None:
+        """Record that this restore is about to load. It has not changed live data yet."""
+        self._restores = self._restores.begun(self._context.run.id, self._context.run.job)
+        self.unchanged()
+
+    def unchanged(self) -> None:
+        """Record that this run has changed no live data. This reverts an earlier call of `swapped`."""
+        self._store(self._restores, self._filled)
+
+    def swapped(self, new: Sequence[KeptSchema] = (), *, undo: bool = False) -> None:
+        """Record that this run is about to change live data, and to fill the missing or empty schemas
+        `new`.
+        """
+        run = self._context.run
+        self._swapped = True
+        self._store(self._restores.swapped(run.id, run.job, undo=undo), [*self._filled, *new])
+
+    def undone(self, run: str) -> None:
+        """Remove the schemas that `run` has filled from the record, after an undo has set them aside.
+
+        Unrelated schemas may take their names from now on.
+        """
+        rest = [entry for entry in self._filled if entry.run != run]
+        if rest != self._filled:
+            self._filled = rest
+            self.swapped(undo=True)
+
+    @contextlib.contextmanager
+    def attempt(self) -> Iterator[None]:
+        """Revert the `swapped` entry in the record if the block fails and leaves nothing to undo."""
+        try:
+            yield
+        except BaseException:
+            with contextlib.suppress(HastewardError):
+                if self._swapped and not self._has_changed():
+                    self.unchanged()
+            raise
+
+    def _has_changed(self) -> bool:
+        """Return whether this run has left a kept or incomplete schema, and so has changed live data."""
+        survey = read_survey(self._context, self._server)
+        run = self._context.run.id
+        return any(entry.run == run and (entry.name or entry.live) in survey.marks for entry in survey.kept)
+
+    def _store(self, restores: Restores, filled_schemas: Sequence[KeptSchema]) -> None:
+        """Write the record as a new table, and drop its older versions.
+
+        The table gets its name only when it is complete. Nothing is written in a scratch server, or if the
+        user lacks the privileges.
+        """
+        if self._server.scratch or not may_record(self._server):
+            return
+        self._context.check_lease()
+        self._versions.append(max(self._versions, default=0) + 1)
+        *older, table = (qualified(RECORD, f"{_TABLE_PREFIX}{number}") for number in self._versions)
+        rows = [(entry.live, entry.run, entry.job, entry.made, entry.beside) for entry in filled_schemas]
+        self._server.run(
+            self._context,
+            f"CREATE DATABASE IF NOT EXISTS {identifier(RECORD)}",
+            use(RECORD),
+            f"DROP TABLE IF EXISTS {qualified(RECORD, MARKER_TABLE)}, {table}",
+            create_marker_sql(RECORD),
+            set_mark_sql(RECORD, "restores", restores.text.encode()),
+            set_mark_sql(RECORD, "subjects", restores.subjects_text.encode()),
+            set_mark_sql(RECORD, "filled", json.dumps(rows).encode()),
+            f"RENAME TABLE {qualified(RECORD, MARKER_TABLE)} TO {table}",
+            *(f"DROP TABLE IF EXISTS {name}" for name in older),
+            what="recording the run",
+        )
+        del self._versions[:-1]

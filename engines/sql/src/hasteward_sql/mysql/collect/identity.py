@@ -1,0 +1,50 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""The identity of a MySQL or MariaDB server, and whether it holds user data."""
+
+from __future__ import annotations
+
+from hasteward import EngineContext, Identity, attempt, capture
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, is_ours, read_schemas
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.quoting import batches, qualified
+
+SERVER = "server-uuid"
+ARIA = "aria-uuid"
+#: MariaDB has no server_uuid. Its Aria engine is always present and writes a UUID when the data directory is
+#: created. A socket ($4) may lead into a container, whose paths are not ours; that has another host name.
+_READ_ARIA_UUID = """[ -z "$4" ] || { [ "$4" -ef "$2" ] && [ "$3" = "$(exec uname -n)" ]; } || exit 0
+f=$1/aria_log_control; [ -r "$f" ] || exit 0; od -An -v -tx1 -j4 -N16 "$f" """
+_UUID_DIGITS = 32
+
+
+def read_identity(context: EngineContext, server: Server) -> Identity:
+    """Return the UUID that identifies the server, and whether the server holds user data."""
+    identifiers = read_identifiers(context, server)
+    return Identity(
+        identifiers, attempt(f"the tables in {server.where}", lambda: holds_data(context, server))
+    )
+
+
+def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
+    """Return MySQL's server UUID, or the UUID in MariaDB's Aria control file; {} if that cannot be read."""
+    if server.flavour is Flavour.MYSQL:
+        return {SERVER: str(server.rows(context, f"SELECT {as_hex('@@server_uuid')}")[0][0])}
+    if server.address and not server.address.socket:
+        return {}  # a data directory beside the client programs may be that of another server
+    (row,) = server.rows(context, f"SELECT {', '.join(map(as_hex, ('@@datadir', '@@socket', '@@hostname')))}")
+    words = [value or "" for value in (*row, server.address.host)]
+    answer = capture(context, server.place, ["sh", "-c", _READ_ARIA_UUID, "sh", *words])
+    digits = "".join(answer.stdout.decode("ascii", "replace").split())
+    known = answer.exit_status == 0 and len(digits) == _UUID_DIGITS and set(digits) != {"0"}
+    return {ARIA: digits} if known else {}
+
+
+def holds_data(context: EngineContext, server: Server) -> bool:
+    """Return whether any user table has a row. The tables are queried, since row counts are estimates."""
+    queries = []
+    for name, schema in read_schemas(context, server).items():
+        markers = {MARKER_TABLE, WAITING, SWAPPED} & schema.tables.keys()
+        if not is_ours(name) and not markers:
+            queries += [f"SELECT 1 FROM {qualified(name, table)} LIMIT 1" for table in schema.tables]
+    wait = f"SET SESSION lock_wait_timeout = {max(1, round(context.tuning.lock_seconds))}"
+    return any(server.plain(context, "; ".join([wait, *batch])).strip() for batch in batches(queries))

@@ -1,0 +1,1 @@
+"""Dumps a server section by section, and takes stock of what a dump contains."""

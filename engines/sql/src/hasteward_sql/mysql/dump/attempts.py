@@ -1,0 +1,356 @@
+"""Dumps all schemas in one transaction, and starts again if a migration runs meanwhile.
+
+After two such attempts each schema gets its own transaction. For a schema that keeps changing, a dump is
+eventually accepted with the tables that it has. If no dump of that schema completes, it is left out.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+
+from hasteward import EngineContext, RunFailed, SectionWriter, Unproven, Warned, some_of
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema, is_ours
+from hasteward_sql.mysql.collect.client import Flavour, Server, one_line
+from hasteward_sql.mysql.dump.binlog_position import (
+    POSITION_OPTION,
+    BinlogState,
+    NoPosition,
+    dump_position,
+    read_clock,
+    read_log,
+    without_snapshot,
+)
+from hasteward_sql.mysql.dump.definition_changes import Stamps, altered_tables, changed, read_stamps
+from hasteward_sql.mysql.dump.schema_splitter import DumpedTables
+from hasteward_sql.mysql.dump.section_writer import (
+    DumpStream,
+    GlobalObjects,
+    dumped_accounts,
+    write_global_objects,
+)
+from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
+from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
+from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEntry
+
+#: an optional callback that receives names of schemas
+SchemasCallback = Callable[[Sequence[str]], None] | None
+_SINGLE_TRANSACTION_ATTEMPTS = 2
+#: After this many failed dumps of a schema, a dump is accepted although objects were created or dropped.
+_ACCEPT_CREATED = 2
+#: After this many, a dump is accepted although tables were altered.
+_ACCEPT_ALTERED = 3
+#: After this many, the schema is left out of the backup.
+_GIVE_UP = 5
+#: A schema, column, table, routine, view, trigger or event is gone, a table was rebuilt after the snapshot
+#: (1412), or Galera has aborted the transaction for DDL (1213).
+_CODES = "1049|1054|1146|1213|1305|1347|1356|1360|1412|1539|1932"
+_MIGRATION_ERROR = re.compile(
+    rf"error:? (?:{_CODES})\b|\((?:{_CODES})\)|Couldn't find table|Error in field count", re.IGNORECASE
+)
+_TRUNCATED = "for a table that is truncated all the time, give --exclude-table-data SCHEMA.TABLE"
+
+
+class _ChangedError(Unproven):
+    """Migrations in these `schemas` have broken a dump."""
+
+    def __init__(self, schemas: Sequence[str], evidence: str) -> None:
+        super().__init__(
+            f"definitions changed during the dump: {evidence}",
+            hint=f"run the same command again when the migration has ended; {_TRUNCATED}",
+            code="dump.changing",
+        )
+        self.schemas = schemas
+
+
+@dataclass(frozen=True, slots=True)
+class SavedSchema:
+    """A schema as it was dumped.
+
+    `empty` lists the tables that were dumped without rows, and `history` says whether system-versioned tables
+    have theirs. `changed` lists the objects that may be from another moment than the rest.
+    """
+
+    schema: Schema
+    spans: SpansEntry
+    empty: list[str]
+    history: bool
+    crossings: Sequence[CrossSchemaKey]
+    changed: Sequence[str] = ()
+
+
+@dataclass(slots=True)
+class DumpAttempts:
+    """The attempts to dump a server. After `run`, the fields describe what `writer` holds.
+
+    `flag` is `DumpOptions.flag_incomplete`.
+    """
+
+    context: EngineContext
+    server: Server
+    writer: SectionWriter
+    source: DumpSource
+    flag: SchemasCallback
+    opening: GlobalObjects = field(default_factory=GlobalObjects)
+    saved: dict[str, SavedSchema] = field(default_factory=dict)
+    one_moment: bool = False
+    binlog: BinlogPosition | NoPosition = field(default=NoPosition("the schemas are of different moments"))
+    binlog_lock: bool = False
+    #: the binary log after the dump, if `binlog` holds only for the tables that were not changed until then
+    _log_end: BinlogState | None = None
+    _started: int | None = None
+    #: how many dumps of each schema were broken by a migration
+    _failures: Counter[str] = field(default_factory=Counter)
+    _left_out: list[str] = field(default_factory=list)
+    _flagged: set[str] = field(default_factory=set)
+
+    def run(self) -> None:
+        """Write all sections except the grants: in one transaction if possible, else schema by schema."""
+        self._started = read_clock(self.context, self.server)
+        for _ in range(_SINGLE_TRANSACTION_ATTEMPTS):
+            if reason := why_separately(self.server, self.source):
+                break
+            try:
+                return self._dump_together()
+            except _ChangedError as error:
+                self._record_failure(error)
+                self._restart(error)
+        else:
+            reason = f"migrations in {some_of(sorted(self._failures))} broke the dump twice"
+        self._warn("dump.separately", f"each schema is dumped at its own moment: {reason}")
+        while True:
+            try:
+                return self._dump_separately()
+            except _ChangedError as error:
+                self._restart(error)
+
+    def record_position(self, catalog: Catalog) -> str:
+        """Add the dump's time and binary log position to `catalog`, for point-in-time recovery.
+
+        Return a message that says for which tables the position is valid, or why there is no position.
+        """
+        finished = read_clock(self.context, self.server)
+        if self._started is not None and finished is not None:
+            catalog["server_time"] = {"started": self._started, "finished": finished}
+        if isinstance(self.binlog, NoPosition):
+            catalog["no_position"] = self.binlog.reason
+            return f"no position in the binary log: {self.binlog.reason}"
+        text = f"position in the binary log: {self.binlog['file']}:{self.binlog['offset']}"
+        end = self._log_end
+        if end is None:
+            catalog["binlog"] = self.binlog
+            return text
+        catalog["conditional_binlog"] = {
+            "position": self.binlog,
+            "end_file": end.file,
+            "end_offset": end.offset,
+        }
+        if (end.file, end.offset) == (self.binlog["file"], self.binlog["offset"]):
+            return f"{text}; nothing was written during the dump, so it holds for all tables"
+        if tables := self._tables_without_snapshot():
+            return f"{text}; it holds for {some_of(tables)} unless written during the dump; see `doctor`"
+        return f"{text}; DDL ran during the dump, and `doctor` checks whether it has changed a table"
+
+    def _tables_without_snapshot(self) -> list[str]:
+        """Return SCHEMA.TABLE of each table whose rows were dumped outside of the transaction's snapshot."""
+        names = []
+        for name, saved in self.saved.items():
+            tables = without_snapshot(saved.schema.tables, saved.schema.sequences)
+            names += [f"{name}.{table}" for table in tables if table not in saved.empty]
+        return names
+
+    def _find_position(
+        self, before: BinlogState, report: bytes | SnapshotSearch
+    ) -> BinlogPosition | NoPosition:
+        """Return the binary log position of the finished dump, or the reason why it has none.
+
+        If DDL ran meanwhile or a table has no snapshot, the position may not hold for every table. The end of
+        the log is then remembered, so that this can be checked later.
+        """
+        after = read_log(self.context, self.server)
+        if isinstance(after, NoPosition):
+            return after
+        if (
+            after.may_have_other_accounts(before)
+            and dumped_accounts(self.context, self.server) != self.opening.accounts
+        ):
+            return NoPosition("accounts were changed during the dump")
+        if after.ran_since(before) or self._tables_without_snapshot():
+            self._log_end = after
+        return dump_position(before, after, report)
+
+    def _dump_together(self) -> None:
+        """Dump all schemas in one transaction, and find its position in the binary log if there is a log."""
+        log = read_log(self.context, self.server, self.source.schemas.values())
+        self._begin_attempt()
+        search = None
+        options = []
+        if isinstance(log, BinlogState):
+            if self.server.flavour is Flavour.MYSQL:
+                search = SnapshotSearch(self.context, self.server, may_lock=self.binlog_lock)
+            else:
+                options = [POSITION_OPTION]
+        stream = self._write_schemas(self.source.uses.in_order(self.source.schemas), options, search)
+        self._require_unchanged(stream)
+        self.saved = {name: self._describe_dump(name, dumped) for name, dumped in stream.dumped.items()}
+        self.one_moment = True
+        report = search or bytes(stream.splitter.remarks)
+        self.binlog = self._find_position(log, report) if isinstance(log, BinlogState) else log
+
+    def _require_unchanged(self, stream: DumpStream) -> None:
+        """Raise `_ChangedError` if definitions changed, or a selected schema appeared, during the dump."""
+        after = read_stamps(self.context, self.server)
+        changes = {
+            name: self._changed_objects(name, dumped, after.get(name, {}))
+            for name, dumped in stream.dumped.items()
+        }
+        for name in sorted(after.keys() - self.source.stamps.keys()):
+            if not is_ours(name) and self.source.selection.holds(name):
+                changes[name] = ["the schema is new"]
+        migrated = [name for name in changes if changes[name]]
+        if migrated:
+            raise _ChangedError(
+                migrated, some_of([f"{name} ({some_of(changes[name])})" for name in migrated])
+            )
+
+    def _dump_separately(self) -> None:
+        """Dump each schema in its own transaction, and retry a schema that changes meanwhile.
+
+        A failed dump that is too large to take back raises `_ChangedError`, and the whole backup starts
+        again. So the schemas that have failed most often come first.
+        """
+        self._begin_attempt()
+        busy_first = sorted(self.source.schemas, key=lambda name: -self._failures[name])
+        for name in self.source.uses.in_order(busy_first):
+            while name not in self.saved and name not in self._left_out and self._still_exists(name):
+                written = len(self.writer.sections)
+                try:
+                    with self.writer.together():
+                        self.saved[name] = self._dump_schema(name)
+                except _ChangedError as error:
+                    self._record_failure(error)
+                    if name in self._left_out or len(self.writer.sections) > written:
+                        raise
+        if not self.saved:
+            raise Unproven("every schema was dropped during the dump", code="dump.changing")
+
+    def _still_exists(self, name: str) -> bool:
+        """Return whether the schema still exists. Reread the catalog first if the schema has changed."""
+        if self._read_stamps(name) != self.source.stamps.get(name, {}):
+            self._read_source()
+        return name in self.source.schemas
+
+    def _dump_schema(self, name: str) -> SavedSchema:
+        """Dump one schema in its own transaction. Raise `_ChangedError` if its definitions change meanwhile.
+
+        After enough failed attempts the dump is accepted despite the changes, if it can be restored.
+        """
+        before = self.source
+        failures = self._failures[name]
+        # with their columns named, rows that do not fit their table are noticed
+        options = ["--complete-insert"] if failures >= _ACCEPT_CREATED else []
+        dumped = self._write_schemas([name], options).dumped[name]
+        saved = self._describe_dump(name, dumped)
+        stamps = self._read_stamps(name)
+        changes = self._changed_objects(name, dumped, stamps)
+        if not changes:
+            return saved
+        self._read_source()
+        altered = altered_tables(before.stamps.get(name, {}), stamps)
+        accept_after = _ACCEPT_ALTERED if altered else _ACCEPT_CREATED
+        if failures < accept_after or not _is_restorable(name, dumped, before, self.source):
+            raise _ChangedError([name], f"{name} ({some_of(changes)})")
+        return replace(saved, schema=dumped.described(saved.schema), changed=changes)
+
+    def _begin_attempt(self) -> None:
+        """Write the sections that precede the schemas, and forget the schemas of an earlier attempt."""
+        self._flag_incomplete()
+        self.opening = write_global_objects(self.context, self.server, self.writer)
+        self.saved = {}
+
+    def _write_schemas(
+        self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
+    ) -> DumpStream:
+        """Dump these schemas into `writer`. A failure caused by a migration raises `_ChangedError`."""
+        stream = DumpStream(self.context, self.server, self.writer, self.source, self.opening.accounts)
+        try:
+            stream.write(names, options, search)
+        except RunFailed as error:
+            if self.server.scratch or not _MIGRATION_ERROR.search(error.message):
+                raise
+            raise _ChangedError([stream.current], one_line(error.message)) from error
+        return stream
+
+    def _read_stamps(self, name: str) -> Stamps:
+        """Return the current checksums of the definitions in the schema `name`."""
+        return read_stamps(self.context, self.server, name).get(name, {})
+
+    def _changed_objects(self, name: str, dumped: DumpedTables, after: Stamps) -> list[str]:
+        """Return the objects of a schema that changed during its dump, judging by the catalog and the
+        dump.
+        """
+        unexpected = (self.source.schemas[name].tables.keys() - {MARKER_TABLE}) ^ dumped.tables.keys()
+        return sorted({*changed(self.source.stamps.get(name, {}), after), *unexpected, *dumped.torn})
+
+    def _describe_dump(self, name: str, dumped: DumpedTables) -> SavedSchema:
+        """Combine what the catalog and the dump say about a schema, for the manifest."""
+        source = self.source
+        return SavedSchema(
+            schema=source.schemas[name],
+            spans=dumped.spans.entry(),
+            empty=[table for table in source.empty.get(name, ()) if table in dumped.tables],
+            history=source.has_history(name),
+            crossings=source.crossings_of(name),
+        )
+
+    def _record_failure(self, error: _ChangedError) -> None:
+        """Count and report a dump that a migration broke. A schema that fails too often is left out."""
+        self._failures.update(error.schemas)
+        name = error.schemas[0]
+        if self._failures[name] < _GIVE_UP:
+            self._warn("dump.again", f"{error.message}; it begins again")
+        else:
+            self._left_out.append(name)
+            text = f"schema {name} is left out after {_GIVE_UP} attempts; {error.message}; {_TRUNCATED}"
+            self._warn("dump.left_out", text)
+
+    def _restart(self, error: _ChangedError) -> None:
+        """Discard what was written, for a new attempt. Raise `error` if no new attempt is possible."""
+        self.context.check_lease()
+        nothing_left = self.source.schemas.keys() <= set(self._left_out)
+        if nothing_left or not self.writer.restart(without=self._left_out):
+            raise error
+        self._read_source()
+
+    def _read_source(self) -> None:
+        """Read the server's catalog again, after a migration has changed it."""
+        self.source = read_source(self.context, self.server, self.source.selection)
+        self._flag_incomplete()
+
+    def _flag_incomplete(self) -> None:
+        """Pass the schemas that a restore has left incomplete to the `flag` callback, each only once."""
+        if not self.flag:
+            return
+        unreported = [name for name in self.source.incomplete if name not in self._flagged]
+        if unreported:
+            self.flag(unreported)
+            self._flagged.update(unreported)
+
+    def _warn(self, code: str, text: str) -> None:
+        self.context.reporter.emit(Warned(code, text))
+
+
+def _is_restorable(name: str, dumped: DumpedTables, before: DumpSource, after: DumpSource) -> bool:
+    """Return whether the dump of a schema that changed meanwhile is still fit for a restore.
+
+    It must have every table that existed both before and after the dump, and the table of every trigger.
+    """
+    old = before.schemas[name]
+    new = after.schemas.get(name)
+    if new is None or dumped.torn or before.crossings_of(name) != after.crossings_of(name):
+        return False
+    required = set(old.content) & set(new.content)
+    required.update(old.trigger_tables.values(), new.trigger_tables.values())
+    return required <= dumped.tables.keys()

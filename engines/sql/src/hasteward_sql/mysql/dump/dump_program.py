@@ -1,0 +1,227 @@
+"""Builds the options of the installed dump program, and finds what it would omit or write wrongly."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+
+from hasteward import EngineContext, Refused
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, not_system_schema
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+
+#: With these a dump lacks something, selects or drops the live schema, or makes the server a replica.
+_HARMFUL = (
+    b"all-databases|databases|add-drop-database|routines|events|no-data|no-create-info|force|compact"
+    b"|master-data|source-data|dump-slave|dump-replica|apply-slave-statements|apply-replica-statements"
+)
+_SWITCHED_ON = re.compile(rb"^(%b) +(?:TRUE|[12])$" % _HARMFUL, re.MULTILINE)
+#: Without these a dump loses engines and AUTO_INCREMENT, shifts times, or cannot be proven or loaded.
+#: Without the last, it fails if the repository is slow.
+_SWITCHED_OFF = re.compile(
+    rb"^(create-options|tz-utc|set-charset|quote-names|comments|network-timeout) +FALSE$", re.MULTILINE
+)
+_WHERE = re.compile(rb"^where +(?!\(No default value\))\S", re.MULTILINE)
+_IGNORED = re.compile(rb"^ignore-table([-_]data)?=(.*?) ?$", re.MULTILINE)
+_OWN = not_system_schema("TABLE_SCHEMA")
+#: bytes of options that fit into the URL of an exec beside the wrapper
+_URL_BYTES = 800
+#: half of the bytes that Linux allows for arguments
+_ARGUMENT_BYTES = 1024 * 1024
+#: what the kernel needs for each argument besides its text
+_POINTER = 9
+#: Runs "$@" with more arguments from the first line of standard input. The other lines are the option file.
+_MORE_WORDS = 'IFS= read -r w; eval "exec \\"\\$@\\" $(printf %b "$w")"'
+_NOT_PLAIN = re.compile(rb"[^ -\[\]-~]")
+
+
+def dump_command(server: Server, options: Sequence[str]) -> tuple[list[str], str]:
+    """Return the dump program's command line and standard input.
+
+    Options that are too long for the URL of a Kubernetes exec are sent on standard input.
+    """
+    words = shlex.join(options).encode()
+    if len(words) <= _URL_BYTES:
+        return server.dump_words(options), server.feed
+    line = as_line(shlex.join(options))
+    return ["sh", "-c", _MORE_WORDS, "sh", *server.dump_words([])], f"{line}\n{server.feed}"
+
+
+def as_line(text: str) -> str:
+    """Return one line of ASCII that ``printf %b`` turns into `text`."""
+    return _NOT_PLAIN.sub(lambda match: b"\\0%03o" % ord(match[0]), text.encode()).decode()
+
+
+def fits_command_line(options: Iterable[str]) -> bool:
+    """Return whether the options are safely within the kernel's limit for a command line."""
+    return sum(len(option.encode()) + _POINTER for option in options) <= _ARGUMENT_BYTES
+
+
+def _common_options(server: Server) -> list[str]:
+    """Return the options for every dump, as far as the installed dump program supports them."""
+    wanted = ("--set-gtid-purged=OFF", "--column-statistics=0")
+    supported = [option for option in wanted if option[2:].partition("=")[0].encode() in server.dumper_help]
+    return [
+        *against_option_files(server),
+        *supported,
+        "--skip-dump-date",
+        "--no-tablespaces",
+        "--skip-add-locks",
+    ]
+
+
+def _ignore_options(schemas: Sequence[Schema]) -> list[str]:
+    """Return --ignore-table for our own tables, and for views and unreadable tables, which abort a dump.
+
+    The option ignores case, so it is not given for a view ``Orders`` beside a table ``orders``.
+    """
+    tables: set[str] = set()
+    undumpable = []
+    ours = []
+    for schema in schemas:
+        tables.update(f"{schema.name}.{name}".lower() for name in schema.tables)
+        undumpable += [f"{schema.name}.{name}" for name in (*schema.views, *schema.unread)]
+        ours += [f"{schema.name}.{name}" for name in schema.standins]
+        if schema.loading:
+            ours.append(f"{schema.name}.{MARKER_TABLE}")
+    skipped = [name for name in undumpable if name.lower() not in tables]
+    return [f"--ignore-table={name}" for name in skipped + ours]
+
+
+def _base_table_options(server: Server) -> list[str]:
+    """Return the basic options for dumping tables: in one transaction, streamed, and without triggers."""
+    return [
+        *_common_options(server),
+        "--single-transaction",
+        "--quick",
+        "--skip-triggers",
+        "--skip-add-drop-table",
+    ]
+
+
+def skips_rows(server: Server) -> bool:
+    """Return whether the dump program can leave out the rows of single tables.
+
+    MySQL's program cannot, and needs a second run with `definitions_options`.
+    """
+    return b"--ignore-table-data" in server.dumper_help
+
+
+def tables_options(
+    server: Server, schemas: Sequence[Schema], empty: Mapping[str, Sequence[str]], more: Sequence[str] = ()
+) -> list[str]:
+    """Return the options that dump the tables of `schemas` in one transaction, without triggers and views.
+
+    `empty` has the tables whose rows are left out, by schema. `more` has additional options.
+    """
+    names = [schema.name for schema in schemas]
+    skip = "--ignore-table-data" if skips_rows(server) else "--ignore-table"
+    skipped = []
+    for name in names:
+        skipped += [f"{skip}={name}.{table}" for table in empty.get(name, ())]
+    skipped += _ignore_options(schemas)
+    return [*_base_table_options(server), *more, *skipped, "--no-create-db", "--databases", "--", *names]
+
+
+def definitions_options(server: Server, schema: str, tables: Sequence[str]) -> list[str]:
+    """Return the options that dump these tables without their rows."""
+    return [*_base_table_options(server), "--no-data", "--", schema, *tables]
+
+
+def programs_options(server: Server, schema: Schema) -> list[str]:
+    """Return the options that dump only the triggers, routines and events of a schema."""
+    # with --opt, MariaDB's program sets an SQL mode that MySQL no longer has
+    only = ["--skip-opt", "--create-options", "--no-data", "--no-create-info", "--no-create-db"]
+    kinds = ["--triggers", "--routines", "--events"]
+    return [*_common_options(server), *only, *kinds, *_ignore_options([schema]), "--", schema.name]
+
+
+def against_option_files(server: Server) -> list[str]:
+    """Return options that override harmful settings of option files, which the program's --help shows."""
+    options = [f"--{name.decode()}=0" for name in _SWITCHED_ON.findall(server.dumper_help)]
+    options += [f"--{name.decode()}=1" for name in _SWITCHED_OFF.findall(server.dumper_help)]
+    if _WHERE.search(server.dumper_help):
+        options.append("--where=1")
+    return options
+
+
+def ignored_tables(server: Server, schema: Schema, *, only_rows: bool) -> list[str]:
+    """Return the tables that option files list under ignore-table, or with `only_rows` ignore-table-data.
+
+    No command-line option can override these settings.
+    """
+    settings = _IGNORED.findall(server.dumper_help)
+    names = {
+        name.decode(errors="replace").lower()
+        for data_suffix, name in settings
+        if bool(data_suffix) == only_rows
+    }
+    return [name for name in schema.tables if f"{schema.name}.{name}".lower() in names]
+
+
+def check_ignored(server: Server, schemas: Iterable[Schema]) -> None:
+    """Refuse if the dump program would skip tables of these schemas, and their triggers with them."""
+    hidden = []
+    for schema in schemas:
+        hidden += [f"{schema.name}.{name}" for name in ignored_tables(server, schema, only_rows=False)]
+    if hidden:
+        raise Refused(
+            f"an option file (ignore-table) hides tables and their triggers from {server.dumper}:"
+            f" {', '.join(hidden)}",
+            hint="take ignore-table out of my.cnf and give it on the command line of your own dumps",
+            code="dump.ignored_tables",
+        )
+
+
+def check_program(context: EngineContext, server: Server) -> None:
+    """Refuse MariaDB's dump program for a MySQL server with generated columns.
+
+    It writes values for them, and MySQL rejects these on restore.
+    """
+    if server.flavour is not Flavour.MYSQL or b"MariaDB" not in server.dumper_help:
+        return
+    generated = "EXTRA LIKE 'VIRTUAL GENERATED%' OR EXTRA LIKE 'STORED GENERATED%'"
+    named = f"SELECT {as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')} FROM information_schema.COLUMNS"  # noqa: S608 - words of ours
+    rows = server.rows(context, f"{named} WHERE ({generated}) AND {_OWN} LIMIT 1")
+    if rows:
+        table = ".".join(map(str, rows[0]))
+        raise Refused(
+            f"{server.dumper} in {server.place} is MariaDB's, and table {table} of this MySQL has a generated"
+            " column: such a backup could not be restored",
+            hint="install MySQL's own mysql and mysqldump there, first on the PATH",
+            code="dump.program",
+        )
+
+
+def without_history(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> set[str]:
+    """Return the schemas whose system-versioned tables cannot be dumped with their history.
+
+    If the dump program is asked for history, it fails at a transaction-precise table.
+    """
+    names = {schema.name for schema in schemas if schema.versioned}
+    if not names or b"dump-history" not in server.dumper_help:
+        return names
+    precise = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
+    sql = (
+        f"SELECT DISTINCT {as_hex('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {_OWN} AND {precise}"  # noqa: S608 - words of ours
+    )
+    return names & {str(name) for (name,) in server.rows(context, sql)}
+
+
+def rounded_columns(
+    context: EngineContext, server: Server, schemas: Iterable[Schema]
+) -> dict[str, list[str]]:
+    """Return the columns whose values a dump may round, by schema.
+
+    A server prints a FLOAT with six digits, unless its type says how many, and no option of the dump program
+    changes that.
+    """
+    tables = {schema.name: schema.tables for schema in schemas}
+    names = ", ".join(map(as_hex, ("TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME")))
+    kind = "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
+    sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {kind}"  # noqa: S608 - words of ours
+    columns: dict[str, list[str]] = {}
+    for schema, table, column in sorted(tuple(map(str, row)) for row in server.rows(context, sql)):
+        if table in tables.get(schema, ()):
+            columns.setdefault(schema, []).append(f"{table}.{column}")
+    return columns

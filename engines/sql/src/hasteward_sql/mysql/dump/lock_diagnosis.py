@@ -1,0 +1,127 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Finds the lock that has stopped a dump, and who holds it.
+
+The dump program waits silently, so the server is asked afterwards. MySQL lists its metadata locks; MariaDB
+does that only with the plugin metadata_lock_info or with the Performance Schema.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+
+from hasteward import EngineContext, HastewardError, RunFailed, Unproven, short
+from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
+from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
+
+_TIMED_OUT = "Lock wait timeout exceeded"
+_COLUMNS = ("ID", "USER", "HOST", "COMMAND", "TIME", "SUBSTRING_INDEX(TRIM(INFO), CHAR(32), 1)")
+_SESSIONS = (
+    f"SELECT {', '.join(map(as_hex, _COLUMNS))}"
+    " FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {} TIME DESC LIMIT 5"
+)
+#: queries for the ids of the sessions that hold a lock on a table
+_HOLDERS = (
+    "SELECT THREAD_ID FROM information_schema.METADATA_LOCK_INFO WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
+    (
+        "SELECT PROCESSLIST_ID FROM performance_schema.metadata_locks JOIN performance_schema.threads"
+        " ON THREAD_ID = OWNER_THREAD_ID WHERE LOCK_STATUS = 'GRANTED'"
+        " AND OBJECT_SCHEMA = {} AND OBJECT_NAME = {}"
+    ),
+)
+#: sessions of clients; first those in a transaction, those that change a table, and those in the schema
+_LIKELY = (
+    "COMMAND IN ('Query', 'Sleep', 'Execute') AND USER <> 'system user' ORDER BY"
+    " ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)"
+    " OR IFNULL(INFO, '') REGEXP '^ *(ALTER|DROP|RENAME|TRUNCATE|OPTIMIZE|LOCK)' DESC, DB <=> BINARY {} DESC,"
+)
+
+
+@contextlib.contextmanager
+def naming_locks(context: EngineContext, server: Server) -> Iterator[None]:
+    """If the block stalls or waits too long while a table is locked, raise an error that says so."""
+    try:
+        yield
+    except (RunFailed, Unproven) as error:
+        if error.code != "proof.no_trailer" and _TIMED_OUT not in error.message:
+            raise
+        lock_error = None
+        with contextlib.suppress(RunFailed, Unproven):
+            lock_error = _lock_error(short(context), server)
+        if lock_error is None:
+            raise
+        raise lock_error from error
+
+
+def _lock_error(context: EngineContext, server: Server) -> HastewardError | None:
+    """Return an error that names a locked table and who holds it, or None if no table is locked.
+
+    If the server does not list its locks, the error names likely sessions and says how to get the list.
+    """
+    locked = _locked_table(context, server)
+    if locked is None:
+        return None
+    waited = f"the dump waited in vain for a lock on table {'.'.join(locked)} in {server.where}"
+    for query in _HOLDERS:
+        with contextlib.suppress(RunFailed):
+            ids = query.format(*map(text_literal, locked))
+            if rows := server.rows(context, _SESSIONS.format(f"ID IN ({ids}) ORDER BY")):
+                return RunFailed(
+                    f"{waited}, which is held by {_describe_sessions(rows)}",
+                    hint=f"run it again when that has ended; in the server, KILL {rows[0][0]} ends it",
+                    code="dump.locked",
+                )
+    if not any(re.match(r"GRANT .*(ALL PRIVILEGES|PROCESS).* ON \*\.\*", grant) for grant in server.grants):
+        who = ""
+        how = f"GRANT PROCESS ON *.* to {server.user}, and this message names the session"
+    else:
+        rows = server.rows(context, _SESSIONS.format(_LIKELY.format(text_literal(locked[0]))))
+        who = (
+            f"; the server does not tell who holds it, but it may be {_describe_sessions(rows)}"
+            if rows
+            else ""
+        )
+        how = "with performance_schema=ON, this message names the session"
+        if server.flavour is Flavour.MARIADB:
+            how = "after INSTALL SONAME 'metadata_lock_info' in the server, this message names the session"
+    return RunFailed(waited + who, hint=f"run it again when the lock is released; {how}", code="dump.locked")
+
+
+def _locked_table(context: EngineContext, server: Server) -> tuple[str, str] | None:
+    """Return the first table that stays locked against reading for a second, or None.
+
+    Listing only the names does not open the tables. Each probe prints its index first, so the last number in
+    the output shows where the client has stopped.
+    """
+    listed = server.rows(
+        context,
+        f"SELECT {as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')} FROM information_schema.TABLES"
+        " WHERE TABLE_SCHEMA NOT IN ('information_schema', 'performance_schema') AND TABLE_TYPE <> 'VIEW'",
+    )
+    tables = [(str(schema), str(name)) for schema, name in listed]
+    probes = [
+        f"SELECT {index}; SELECT 1 FROM {qualified(*table)} LIMIT 0" for index, table in enumerate(tables)
+    ]
+    probed = 0
+    while batch := next(batches(probes[probed:]), None):
+        answer = server.attempt(context, "; ".join(["SET SESSION lock_wait_timeout = 1", *batch]))
+        if not answer.stdout:
+            break
+        # the client stops at the first error, which may also be that of a damaged table
+        probed = int(answer.stdout.split()[-1]) + 1
+        if _TIMED_OUT in answer.stderr:
+            return tables[probed - 1]
+    return None
+
+
+def _describe_sessions(rows: list[Row]) -> str:
+    """Describe rows of the process list for a message.
+
+    Only the first word of a statement is shown, because the rest may hold data or passwords.
+    """
+    descriptions = []
+    for number, user, host, state, time, verb in rows:
+        activity = "idle" if state == "Sleep" else (verb or str(state)).upper()
+        descriptions.append(f"session {number} of {user}@{host} ({activity} for {time} s)")
+    return ", ".join(descriptions)

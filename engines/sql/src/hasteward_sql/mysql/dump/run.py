@@ -1,0 +1,223 @@
+"""Dumps a server: shows the plan, writes the sections, and reports what the dump holds and lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from heapq import nlargest
+from operator import itemgetter
+
+from hasteward import (
+    ClusterRef,
+    DumpProof,
+    DumpSink,
+    EngineContext,
+    PhaseStarted,
+    Plan,
+    Progress,
+    SectionWriter,
+    Selection,
+    Step,
+    StepDone,
+    Warned,
+    some_of,
+)
+from hasteward_sql import SIZED
+from hasteward_sql.formatting import counted, human
+from hasteward_sql.mysql.collect.accounts import untouched_accounts
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.lock import locked
+from hasteward_sql.mysql.collect.privilege_checks import check_backup_privileges, without_password_hashes
+from hasteward_sql.mysql.collect.server_setup import read_setup
+from hasteward_sql.mysql.collect.tablespaces import read_tablespaces
+from hasteward_sql.mysql.dump.attempts import DumpAttempts, SavedSchema, SchemasCallback
+from hasteward_sql.mysql.dump.dump_program import check_program, ignored_tables, rounded_columns
+from hasteward_sql.mysql.dump.gaps import table_gaps
+from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
+from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_grants
+from hasteward_sql.mysql.dump.selection import warn_of_selection
+from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
+from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
+from hasteward_sql.mysql.facts.session_settings import LOG_BIN
+
+#: the format that `dump` writes
+FORMAT = "mysql-sections-1"
+
+
+def dump(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    sink: DumpSink,
+    selection: Selection | None = None,
+    *,
+    flag_incomplete: SchemasCallback = None,
+    announce: SchemasCallback = None,
+    binlog_lock: bool = False,
+) -> DumpProof:
+    """Show the plan, then write every section of a server's dump to `sink`, holding the server's lock.
+
+    `binlog_lock` allows a short pause of writes, to find the binary log position. `announce` is called with
+    the schemas to dump, and `flag_incomplete` with the schemas that a restore has left incomplete.
+    """
+    selection = selection or Selection()
+    with naming_locks(context, server), locked(context, server, reading=True) as held:
+        check_backup_privileges(held, server, selection)
+        check_program(held, server)
+        source = read_source(held, server, selection)
+        warn_of_selection(held, server, source.available, selection)
+        if not held.approve(_plan(cluster, server, source)):
+            return DumpProof(server.where, server.version, (), planned_only=True)
+        if announce:
+            announce(list(source.schemas))
+        proof = _write(held, server, sink, source, flag_incomplete, binlog_lock=binlog_lock)
+        if held is not context:
+            held.check_lease()
+        return proof
+
+
+def _write(
+    context: EngineContext,
+    server: Server,
+    sink: DumpSink,
+    source: DumpSource,
+    flag: SchemasCallback,
+    *,
+    binlog_lock: bool,
+) -> DumpProof:
+    """Write the approved dump to `sink`, warn about its gaps, and return its sections and catalog."""
+    context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}"))
+    context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
+    writer = SectionWriter(context, sink, server.algorithm)
+    attempts = DumpAttempts(context, server, writer, source, flag, binlog_lock=binlog_lock)
+    attempts.run()
+    write_grants(writer, attempts.opening.accounts)
+    _report_gaps(context, server, attempts.source, attempts.saved.values())
+    catalog = _catalog(context, server, attempts)
+    _report_rounded_columns(context, server, [saved.schema for saved in attempts.saved.values()], catalog)
+    if server.found.get(LOG_BIN) == "ON":
+        text = attempts.record_position(catalog)
+        is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
+        context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else StepDone("dump", text))
+    return DumpProof(server.where, server.version, writer.sections, dict(catalog))
+
+
+def _report_rounded_columns(
+    context: EngineContext, server: Server, schemas: Iterable[Schema], catalog: Catalog
+) -> None:
+    """Warn about the FLOAT columns whose values the dump may round, and record them in `catalog`."""
+    for name, columns in rounded_columns(context, server, schemas).items():
+        catalog["schemas"][name]["rounded"] = columns
+        text = (
+            f"FLOAT columns of {name} are dumped with six digits, and can hold more: {', '.join(columns)};"
+            " a column that is altered to DOUBLE is dumped exactly"
+        )
+        context.reporter.emit(Warned("dump.rounded", text))
+
+
+def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:
+    """Return the plan of a dump: a step for each schema, and notes on consistency and on what is left out."""
+    steps = []
+    if server.sees_accounts:
+        steps.append(Step("write the statements that make the accounts, roles and grants"))
+    steps += [Step(f"dump schema {name} ({human(schema.size)})") for name, schema in source.schemas.items()]
+    reason = why_separately(server, source)
+    notes = [f"each schema in its own transaction: {reason}" if reason else "all schemas in one transaction"]
+    notes += [f"without their rows in {name}: {', '.join(tables)}" for name, tables in source.empty.items()]
+    if not server.sees_accounts:
+        notes.append(ACCOUNTS_NOT_DUMPED.format(server.user))
+    if source.excluded:
+        notes.append(f"kept by earlier restores, not dumped: {', '.join(source.excluded)}")
+    return Plan(
+        f"dump {cluster} from {server.flavour} {server.version} in {server.where}",
+        tuple(steps),
+        (),
+        tuple(notes),
+    )
+
+
+def _report_gaps(
+    context: EngineContext, server: Server, source: DumpSource, dumps: Iterable[SavedSchema]
+) -> None:
+    """Report what the dump lacks: grants, objects that changed meanwhile, rows and tables."""
+    accounts = []
+    for marks in source.marks.values():
+        accounts += untouched_accounts(context, server, marks)
+    if accounts:
+        text = f"an unfinished restore has left these accounts without their grants: {', '.join(accounts)}"
+        context.reporter.emit(Warned("dump.accounts", text))
+    for saved in dumps:
+        schema = saved.schema
+        if saved.changed:
+            text = (
+                f"these objects of {schema.name} were created, altered or dropped during its dump, and may be"
+                f" missing or of another moment: {some_of(saved.changed)}"
+            )
+            context.reporter.emit(Warned("dump.counts", text))
+        if empty := ignored_tables(server, schema, only_rows=True):
+            text = f"an option file (ignore-table-data) leaves out rows of {schema.name}: {', '.join(empty)}"
+            context.reporter.emit(Warned("dump.without_rows", text))
+        if server.scratch:
+            continue
+        for gap in table_gaps(server, saved, source.selection.exclude_table_data):
+            context.reporter.emit(gap)
+
+
+def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> Catalog:
+    """Return the engine's part of the manifest for a finished dump."""
+    accounts = attempts.opening.accounts
+    crossings: list[CrossSchemaKey] = []
+    for saved in attempts.saved.values():
+        crossings += saved.crossings
+    crossings += [key for key in attempts.source.crossings if key.schema not in attempts.saved]
+    return {
+        "flavour": server.flavour.value,
+        "lower_case_table_names": server.lower_case,
+        "time_zone": server.zone,
+        "one_moment": attempts.one_moment,
+        "schemas": {name: _schema_entry(server, saved) for name, saved in attempts.saved.items()},
+        "without_rows": {name: saved.empty for name, saved in attempts.saved.items() if saved.empty},
+        "crossings": [
+            {
+                "schema": crossing.schema,
+                "table": crossing.table,
+                "key": crossing.key,
+                "target": crossing.target,
+            }
+            for crossing in crossings
+        ],
+        "accounts": [account.name for account in accounts],
+        "rights": {account.name: without_password_hashes(account.grants) for account in accounts},
+        "servers": list(attempts.opening.servers),
+        "excluded": attempts.source.excluded,
+        "galera": server.galera,
+        "tablespaces": read_tablespaces(context, server),
+        "setup": read_setup(context, server),
+    }
+
+
+def _schema_entry(server: Server, saved: SavedSchema) -> SchemaEntry:
+    """Return a dumped schema's entry in the manifest. It has no counts if objects changed meanwhile."""
+    schema = saved.schema
+    entry: SchemaEntry = {
+        "charset": schema.charset,
+        "collation": schema.collation,
+        "bytes": schema.size,
+        "sizes": dict(nlargest(SIZED, schema.sizes.items(), key=itemgetter(1))),
+        "comment": schema.comment,
+        "encrypted": schema.encrypted,
+        "tables": {name: engine for name, engine in schema.tables.items() if name != MARKER_TABLE},
+        "movable": not schema.placed,
+        "sequences": list(schema.sequences),
+        "versioned": list(schema.versioned),
+        "without_rows": ignored_tables(server, schema, only_rows=True),
+        "counts": None if saved.changed else schema.counts,
+    }
+    if schema.triggers and not saved.changed:
+        entry["triggered"] = sorted(set(schema.trigger_tables.values()))
+    if schema.loading:
+        entry["incomplete"] = True
+    if saved.spans:
+        entry["head"] = saved.spans["head"]
+        entry["spans"] = saved.spans["spans"]
+    return entry

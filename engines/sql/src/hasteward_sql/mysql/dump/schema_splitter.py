@@ -1,0 +1,149 @@
+"""Splits one dump of several schemas into a separate dump for each schema. Pure.
+
+Each part gets the SET statements with which the dump begins, and a footer that reverts them. So it can be
+loaded alone into any schema, and earlier versions of hasteward read it like their own dumps.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
+
+from hasteward import Unproven
+from hasteward_sql.mysql.collect.catalog import Schema
+from hasteward_sql.mysql.facts.scanner import (
+    CreatedTable,
+    Unit,
+    UnitKind,
+    clauses,
+    created_table,
+    heading,
+    insert_target,
+    scan,
+    tokens,
+    unquoted,
+)
+from hasteward_sql.mysql.facts.table_filter import TABLE_HEADINGS
+from hasteward_sql.mysql.facts.table_offsets import SpanRecorder
+
+END_MARKER = b"-- Dump completed"
+_FIRST_SCHEMA = re.compile(rb"    Database: .*(?=\n-- -{20})", re.DOTALL)
+_SAVED = re.compile(rb"(/\*M?!\d+) SET @OLD_(\w+)=@@")
+#: readers find the end of the last table by these
+_FIRST_IN_FOOTER = (b"TIME_ZONE", b"SQL_MODE")
+_FOOTER_START = re.compile(rb"/\*!\d+ SET (?:%b)=@OLD_" % b"|".join(_FIRST_IN_FOOTER))
+_ENGINE = re.compile(rb" ENGINE=(\w+)")
+#: columns of a system-versioned table that its definition need not show
+_IMPLICIT_COLUMNS = ("row_start", "row_end")
+
+
+class SchemaSplitter:
+    """Assigns the units of a dump with ``--databases`` to their schemas.
+
+    Views are left out, because they have their own section.
+    """
+
+    def __init__(self) -> None:
+        #: the comments that belong to no table, in which the dump program reports the binary log
+        self.remarks = bytearray()
+        self._header: list[Unit] = []
+        self._seen: set[str] = set()
+        self._schema = ""
+        self._in_table = False
+        self._ended = False
+
+    def split(self, units: Iterable[Unit]) -> Iterator[tuple[str, Unit]]:
+        """Yield the units to store, each with its schema: the tables, with a header and footer per schema."""
+        for unit in units:
+            words, name = heading(unit) or ("", "")
+            is_comment = unit.kind is UnitKind.COMMENT
+            is_footer = unit.kind is UnitKind.STATEMENT and _FOOTER_START.match(unit.data)
+            if words == "Current Database:" or is_footer:
+                yield from self._switch_schema(name)
+            elif words:
+                self._in_table = words in TABLE_HEADINGS
+            self._ended = is_comment and END_MARKER in unit.data
+            if not self._seen and (not is_comment or b"\n-- Server version" in unit.data):
+                # Every schema gets this header, so it must not name the first schema.
+                self._header.append(unit._replace(data=_FIRST_SCHEMA.sub(b"", unit.data)))
+            elif is_comment and not words and unit.data.strip():
+                self.remarks += unit.data
+            elif self._in_table:
+                yield self._schema, unit
+
+    def require_end(self, what: str) -> None:
+        """Raise Unproven unless the dump program has written its last line."""
+        if self._schema or not self._ended:
+            raise Unproven(f"{what} does not end with {END_MARKER.decode()!r}", code="proof.end_marker")
+
+    def _switch_schema(self, name: str) -> Iterator[tuple[str, Unit]]:
+        """Yield the current schema's footer, and then the header for schema `name`, which is "" at the
+        end.
+        """
+        if self._schema:
+            yield from ((self._schema, unit) for unit in scan([self._footer()]))
+        # after a view, the dump program goes through all schemas a second time
+        self._schema = "" if name in self._seen else name
+        self._in_table = False
+        self._seen.add(name)
+        if self._schema:
+            yield from ((name, unit) for unit in self._header)
+
+    def _footer(self) -> bytes:
+        """Return a footer that restores each variable saved in the header, and ends with the end marker."""
+        matches = [_SAVED.match(unit.data) for unit in self._header]
+        saved = [match.groups() for match in matches if match]
+        saved.sort(key=lambda setting: setting[1] not in _FIRST_IN_FOOTER)
+        settings = b"".join(b"%b SET %b=@OLD_%b */;\n" % (version, name, name) for version, name in saved)
+        return b"%b\n%b\n" % (settings, END_MARKER)
+
+
+@dataclass(slots=True)
+class DumpedTables:
+    """The tables that the dump of one schema contains. The fields mean the same as in `Schema`."""
+
+    spans: SpanRecorder = field(default_factory=SpanRecorder)
+    tables: dict[str, str] = field(default_factory=dict)
+    sequences: list[str] = field(default_factory=list)
+    versioned: list[str] = field(default_factory=list)
+    #: tables that were altered between their definition and their rows, if the rows name their columns
+    torn: list[str] = field(default_factory=list)
+    _clauses: list[bytes] = field(default_factory=list)
+
+    def take(self, unit: Unit) -> None:
+        """Record the table that `unit` creates, or check a table's first INSERT against its columns."""
+        self.spans.take(unit)
+        if table := created_table(unit):
+            self._add_table(table, unit.data)
+        elif unit.kind is UnitKind.INSERT and self._clauses:
+            name, columns = insert_target(unit)
+            defined = (unquoted(tokens(clause)[0]) for clause in self._clauses)
+            if columns and set(columns).difference(defined, _IMPLICIT_COLUMNS):
+                self.torn.append(name)  # The table was altered after its definition was dumped.
+            self._clauses = []
+
+    def _add_table(self, table: CreatedTable, create: bytes) -> None:
+        """Record a table's storage engine and columns, and whether it is a sequence or system-versioned."""
+        definition = clauses(create)
+        self._clauses = definition.body
+        engine = _ENGINE.search(definition.options or create)
+        self.tables[table.name] = engine[1].decode() if engine else ""
+        if table.kind == "SEQUENCE":
+            self.sequences.append(table.name)
+        if b"VERSIONING" in tokens(definition.options):
+            self.versioned.append(table.name)
+
+    def described(self, schema: Schema) -> Schema:
+        """Return `schema` with its tables replaced by the tables that the dump really contains.
+
+        Where their files lie is not known, so all count as `placed`: possibly outside the data directory.
+        """
+        return replace(
+            schema,
+            tables=self.tables,
+            sizes={name: size for name, size in schema.sizes.items() if name in self.tables},
+            sequences=tuple(self.sequences),
+            versioned=tuple(self.versioned),
+            placed=tuple(self.tables),
+        )

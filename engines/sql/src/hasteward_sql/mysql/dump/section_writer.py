@@ -1,0 +1,303 @@
+"""Writes the sections of a dump: accounts, then the tables, stored programs and views of each schema.
+
+System tables (``mysql.*``, with ``global_priv`` and ``wsrep_*``) are not dumped. Accounts are stored as
+statements, so that a restore creates the missing ones and keeps the passwords of the others.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from itertools import groupby
+from operator import itemgetter
+
+from hasteward import (
+    EngineContext,
+    RunFailed,
+    SectionWriter,
+    StepDone,
+    Unproven,
+    Warned,
+    download,
+    end_orphans,
+    some_of,
+)
+from hasteward_sql.formatting import human
+from hasteward_sql.mysql.collect.catalog import (
+    PUBLIC,
+    Account,
+    Schema,
+    read_account_names,
+    read_accounts,
+    read_public,
+)
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.remote_servers import read_servers
+from hasteward_sql.mysql.collect.views import read_views, views_sql
+from hasteward_sql.mysql.dump.dump_program import (
+    definitions_options,
+    dump_command,
+    programs_options,
+    skips_rows,
+    tables_options,
+)
+from hasteward_sql.mysql.dump.inventory import title
+from hasteward_sql.mysql.dump.schema_splitter import END_MARKER, DumpedTables, SchemaSplitter
+from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
+from hasteward_sql.mysql.dump.source import DumpSource
+from hasteward_sql.mysql.facts.quoting import account as account_sql
+from hasteward_sql.mysql.facts.quoting import identifier, quoted
+from hasteward_sql.mysql.facts.scanner import Scanner, Unit, scan
+
+#: hosts of accounts that need no name resolution
+_NO_HOST_NAME = re.compile(r"localhost|[\d.]+|.*[%_:/].*")
+NO_PROGRAMS = b"-- no programs\n"
+NO_VIEWS = b"-- no views\n"
+_HEADER = b"""--
+-- MySQL or MariaDB schemas and accounts, written by hasteward; replays with the server's own client
+--
+
+SET NAMES utf8mb4;
+
+"""
+ACCOUNTS_NOT_DUMPED = "accounts and their grants are not dumped: {} lacks SELECT on mysql.*"
+_MAX_BYTES_IN_MEMORY = 64 * 1024 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class GlobalObjects:
+    """What a dump has before its schemas: accounts, and the names of remote servers."""
+
+    accounts: Sequence[Account] = ()
+    servers: Sequence[str] = ()
+
+
+def write_global_objects(context: EngineContext, server: Server, writer: SectionWriter) -> GlobalObjects:
+    """Write the sections that precede the schemas: the header, the accounts and the remote servers.
+
+    The header is written first, so that the repository opens while the server is still being queried.
+    """
+    writer.text("header", "", _HEADER)
+    end_orphans(context, server.place)
+    accounts = dumped_accounts(context, server)
+    for account in accounts:
+        writer.text("account", account.name, f"{account.create};\n".encode())
+    servers = read_servers(context, server)
+    for name, create in servers.items():
+        writer.text("server", name, create.encode())
+    return GlobalObjects(accounts, list(servers))
+
+
+def dumped_accounts(context: EngineContext, server: Server) -> list[Account]:
+    """Return the accounts that a dump would contain now, with a pseudo-account for the grants to PUBLIC."""
+    accounts = _readable_accounts(context, server)
+    if public := read_public(context, server):
+        accounts.append(Account(PUBLIC, None, "-- everybody", tuple(public)))
+    return accounts
+
+
+def write_grants(writer: SectionWriter, accounts: Iterable[Account]) -> None:
+    """Write a section with the grants of each account. Grants come last, because their objects must exist."""
+    for account in accounts:
+        grants = "".join(f"{line};\n" for line in account.grants).encode()
+        writer.text("grants", account.name, grants or b"-- nothing was granted\n")
+
+
+def _readable_accounts(context: EngineContext, server: Server) -> list[Account]:
+    """Read the server's accounts with their grants, and warn of accounts that cannot be read.
+
+    With skip_name_resolve, MariaDB lists accounts that have a host name, but fails to show them (error 1133).
+    """
+    if not server.sees_accounts:
+        context.reporter.emit(Warned("dump.accounts", ACCOUNTS_NOT_DUMPED.format(server.user)))
+        return []
+    names = read_account_names(context, server)
+    try:
+        return read_accounts(context, server, names)
+    except RunFailed as error:
+        with_host_name = [(user, host) for user, host in names if host and not _NO_HOST_NAME.fullmatch(host)]
+        if "ERROR 1133 " not in error.message or not with_host_name:
+            raise
+    listed = ", ".join(f"{user}@{host}" for user, host in with_host_name)
+    text = f"the server ignores accounts with a host name (skip_name_resolve); not dumped: {listed}"
+    context.reporter.emit(Warned("dump.accounts", text))
+    return read_accounts(context, server, [name for name in names if name not in with_host_name])
+
+
+@dataclass(slots=True)
+class DumpStream:
+    """One run of the dump program, whose output is split into a tables section for each schema.
+
+    The sections of programs and views lie between these. They are read beforehand, because a server aborts a
+    dump that is kept waiting, and are held compressed, because there may be thousands of schemas.
+    """
+
+    context: EngineContext
+    server: Server
+    writer: SectionWriter
+    source: DumpSource
+    accounts: Sequence[Account]
+    #: the schema that is being read
+    current: str = ""
+    dumped: dict[str, DumpedTables] = field(default_factory=dict)
+    splitter: SchemaSplitter = field(default_factory=SchemaSplitter)
+    #: For each schema that is not written yet: its tables without rows, its programs and its views.
+    _prefetched: dict[str, list[bytes]] = field(default_factory=dict)
+    _section: ExitStack = field(default_factory=ExitStack)
+    _write: Callable[[bytes], None] = field(init=False)
+
+    def write(
+        self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
+    ) -> None:
+        """Run the dump program, and write all sections of the schemas `names`.
+
+        `search` tries to prove the dump's position in the binary log. If this method raises, none of the
+        written sections is proven.
+        """
+        context, server = self.context, self.server
+        source = self.source
+        schemas = [source.schemas[name] for name in names]
+        for schema in schemas:
+            self._prefetch(schema)
+        history = ["--dump-history"] if any(source.has_history(name) for name in names) else []
+        argv, feed = dump_command(server, tables_options(server, schemas, source.empty, [*options, *history]))
+        scanner = Scanner()
+        what = f"the dump of {some_of(names)}"
+
+        def receive(chunk: bytes | memoryview) -> None:
+            self._distribute(scanner.feed(chunk))
+
+        with self._section:
+            proof = search.download(argv, receive, what=what, feed=feed) if search else None
+            if proof is None:
+                proof = download(
+                    context, server.place, argv, receive, what=what, algorithm=server.algorithm, feed=feed
+                )
+            self._distribute(scanner.end())
+            self.splitter.require_end(what)
+            self._end_schema()
+        if self._prefetched:
+            raise Unproven(f"{what} lacks {some_of(list(self._prefetched))}", code="proof.gap")
+        text = f"tables {some_of(names)}: {proof.length} bytes, digest compared"
+        context.reporter.emit(StepDone("dump", text))
+
+    def _prefetch(self, schema: Schema) -> None:
+        """Read a schema's programs and views before the main dump starts, and keep them compressed.
+
+        If the dump program cannot skip only the rows of a table, the definitions of such tables are read too.
+        """
+        self.current = schema.name
+        rowless = b""
+        empty_tables = self.source.empty.get(schema.name)
+        if empty_tables and not skips_rows(self.server):
+            options = definitions_options(self.server, schema.name, empty_tables)
+            rowless = _dump_to_memory(
+                self.context, self.server, options, f"the tables without rows of {schema.name}"
+            )
+        accounts = [(account.user, account.host) for account in self.accounts] if schema.views else []
+        programs, views = read_definitions(self.context, self.server, schema, accounts=accounts)
+        self._prefetched[schema.name] = [zlib.compress(text, level=1) for text in (rowless, programs, views)]
+
+    def _distribute(self, units: Iterable[Unit]) -> None:
+        """Write each unit to the section of its schema, and switch sections when a new schema begins."""
+        for name, group in groupby(self.splitter.split(units), itemgetter(0)):
+            if name not in self.dumped:
+                self._end_schema()
+                self._begin_schema(name)
+            self._write_units([unit for _, unit in group])
+
+    def _begin_schema(self, name: str) -> None:
+        """Write a schema's CREATE DATABASE and open its tables section. Raise Unproven if it is
+        unexpected.
+        """
+        if name not in self._prefetched:
+            raise Unproven(f"the dump has a schema that was not asked for: {name}")
+        self.current, self.dumped[name] = name, DumpedTables()
+        self.writer.text("schema", name, create_sql(self.source.schemas[name]))
+        section = self.writer.range("tables", name, self.server.place, title=title)
+        self._write = self._section.enter_context(section)
+
+    def _write_units(self, units: Sequence[Unit]) -> None:
+        """Write `units` to the open tables section, and record which tables they define."""
+        for unit in units:
+            self.dumped[self.current].take(unit)
+        self._write(b"".join(unit.data for unit in units))
+
+    def _end_schema(self) -> None:
+        """Close the current schema's tables section, if any, and write the definitions that were
+        prefetched.
+        """
+        if not self.dumped:
+            return
+        rowless, programs, views = map(zlib.decompress, self._prefetched.pop(self.current))
+        self._write_units(list(scan([rowless])))
+        self._section.close()
+        self.writer.text("programs", self.current, programs)
+        self.writer.text("views", self.current, views)
+
+
+def schema_options_sql(schema: Schema, *, was: Schema | None = None) -> str:
+    """Return the options of `schema` for CREATE DATABASE or ALTER DATABASE.
+
+    For ALTER DATABASE, `was` is the schema as it is now, so that a comment it has is cleared.
+    """
+    options = f"CHARACTER SET {schema.charset} COLLATE {schema.collation}"
+    if schema.comment or (was is not None and was.comment):
+        options += f" COMMENT {quoted(schema.comment)}"
+    if schema.encrypted is not None:
+        options += f" /*!80016 DEFAULT ENCRYPTION='{'Y' if schema.encrypted else 'N'}' */"
+    return options
+
+
+def create_sql(schema: Schema) -> bytes:
+    """Return the statements that create `schema` and select it for the statements that follow."""
+    name = identifier(schema.name)
+    return f"\nCREATE DATABASE IF NOT EXISTS {name} {schema_options_sql(schema)};\nUSE {name};\n\n".encode()
+
+
+def read_definitions(
+    context: EngineContext, server: Server, schema: Schema, *, accounts: Iterable[tuple[str, str | None]] = ()
+) -> tuple[bytes, bytes]:
+    """Return the SQL of a schema's stored programs and the SQL of its views. Warn of invalid views.
+
+    `accounts` are the existing users and hosts, and are read if not given. They are needed because the
+    definer of a view may have been dropped.
+    """
+    programs = read_programs(context, server, schema)
+    if not schema.views:
+        return programs, NO_VIEWS
+    views = read_views(context, server, schema)
+    invalid = [f"{view.name} ({view.invalid})" for view in views if view.invalid]
+    if invalid:
+        text = f"views of {schema.name} refer to missing objects: {', '.join(invalid)}"
+        context.reporter.emit(Warned("dump.broken_views", text))
+    existing = accounts or read_account_names(context, server)
+    return programs, views_sql(views, {account_sql(user, host) for user, host in existing})
+
+
+def read_programs(context: EngineContext, server: Server, schema: Schema) -> bytes:
+    """Return the SQL that creates the triggers, routines and events of `schema`."""
+    if not (schema.triggers or schema.routines or schema.events):
+        return NO_PROGRAMS
+    return _dump_to_memory(
+        context, server, programs_options(server, schema), f"the programs of {schema.name}"
+    )
+
+
+def _dump_to_memory(context: EngineContext, server: Server, options: list[str], what: str) -> bytes:
+    """Run the dump program and return its output. Raise Unproven if that is too large or is cut off."""
+    output = bytearray()
+
+    def keep(data: bytes | memoryview) -> None:
+        if len(output) + len(data) > _MAX_BYTES_IN_MEMORY:
+            raise Unproven(f"{what} are more than {human(_MAX_BYTES_IN_MEMORY)}")
+        output.extend(data)
+
+    argv, feed = dump_command(server, options)
+    download(context, server.place, argv, keep, what=what, algorithm=server.algorithm, feed=feed)
+    if END_MARKER not in output[-512:]:
+        raise Unproven(f"{what} do not end with {END_MARKER.decode()!r}", code="proof.end_marker")
+    return bytes(output)

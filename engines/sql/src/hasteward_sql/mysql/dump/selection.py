@@ -1,0 +1,99 @@
+"""Applies a selection to a server's schemas and tables, and warns of what leaving out the rest breaks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from fnmatch import fnmatchcase
+
+from hasteward import EngineContext, InvalidInput, Selection, Warned, some_of
+from hasteward_sql.mysql.collect.catalog import Schema
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.foreign_keys import read_parents
+
+_UNCLOSED = re.compile(r"\[[^\]]*\Z")
+
+
+def select_schemas(
+    schemas: Sequence[Schema], selection: Selection
+) -> tuple[list[Schema], dict[str, list[str]]]:
+    """Return the selected schemas and, by schema, the tables whose rows are left out.
+
+    Raise InvalidInput if the selection names a schema that does not exist, or leaves no schema.
+    """
+    names = [schema.name for schema in schemas]
+    chosen = [schema for schema in schemas if selection.holds(schema.name)]
+    unknown = [name for name in selection.databases if name not in names]
+    if unknown or not chosen:
+        raise InvalidInput(
+            f"the server has no schema {', '.join(unknown)}" if unknown else "every schema is excluded",
+            hint=f"select some of those that it has: {some_of(names)}",
+            code="dump.no_such_database",
+        )
+    matched: set[tuple[str, str]] = set()
+    for pattern in selection.exclude_table_data:
+        matched |= matching_tables(chosen, pattern)
+    empty: dict[str, list[str]] = {}
+    for schema, table in sorted(matched):
+        empty.setdefault(schema, []).append(table)
+    return chosen, empty
+
+
+def warn_of_selection(
+    context: EngineContext, server: Server, schemas: Sequence[Schema], selection: Selection
+) -> None:
+    """Warn of exclusions that match nothing, and of foreign keys to rows that are left out."""
+    names = [schema.name for schema in schemas]
+    chosen, empty = select_schemas(schemas, selection)
+    unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
+    for pattern in selection.exclude_table_data:
+        if not matching_tables(chosen, pattern, unread=True):
+            unmatched.append(f"--exclude-table-data {pattern}")
+    for option in unmatched:
+        context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
+    if selection:
+        _warn_of_keys(context, server, [schema.name for schema in chosen], empty)
+
+
+def matching_tables(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:
+    """Return schema and name of each table that a shell pattern matches, as TABLE or as SCHEMA.TABLE.
+
+    With `unread`, tables that the server cannot open count too. The dump program ignores case in the names
+    that it leaves out, so tables whose names differ only in case match together.
+    """
+    matched = set()
+    for schema in schemas:
+        tables = [name for name in schema.tables if name not in schema.sequences]
+        if unread:
+            tables += schema.unread
+        hits = {table.lower() for table in tables if _matches_table(pattern, schema.name, table)}
+        matched |= {(schema.name, table) for table in tables if table.lower() in hits}
+    if not matched and _UNCLOSED.search(pattern):
+        raise InvalidInput(
+            f"{pattern} is no pattern: its [ is not closed",
+            hint="give TABLE or SCHEMA.TABLE, with *, ? and [...] as in a shell",
+            code="dump.pattern",
+        )
+    return matched
+
+
+def _matches_table(pattern: str, schema: str, table: str) -> bool:
+    """Return whether `pattern` matches TABLE or SCHEMA.TABLE, literally or as a shell pattern."""
+    return any(name == pattern or fnmatchcase(name, pattern) for name in (table, f"{schema}.{table}"))
+
+
+def _warn_of_keys(
+    context: EngineContext, server: Server, chosen: Sequence[str], empty: Mapping[str, Sequence[str]]
+) -> None:
+    """Warn of each foreign key from a table whose rows are dumped to a table whose rows are not."""
+
+    def dumps_rows(schema: str, table: str) -> bool:
+        return schema in chosen and table not in empty.get(schema, ())
+
+    for (schema, table, key), (parent_schema, parent) in read_parents(context, server).items():
+        if dumps_rows(schema, table) and not dumps_rows(parent_schema, parent):
+            text = (
+                f"foreign key {key} of {schema}.{table} refers to {parent_schema}.{parent},"
+                " whose rows are left out"
+            )
+            context.reporter.emit(Warned("dump.foreign_key", text))

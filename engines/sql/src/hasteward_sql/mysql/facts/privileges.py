@@ -1,0 +1,126 @@
+"""Parses the output of SHOW GRANTS to find out what a user may do. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from hasteward_sql.mysql.facts.scanner import NAME_STR, unquoted
+
+ALL = "ALL PRIVILEGES"
+#: The privileges that are needed to load tables, to maintain the marker table, and to rename both.
+TABLE_PRIVILEGES = ("SELECT", "INSERT", "DELETE", "CREATE", "ALTER", "DROP")
+_LINE = re.compile(
+    rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{NAME_STR})\.\* (?:TO|FROM) ((?:{NAME_STR}|[^\s`])+)", re.DOTALL
+)
+_GRANTEE = re.compile(rf" TO ({NAME_STR})@({NAME_STR})")
+_PATTERN_CHARACTER = re.compile(r"\\.|.", re.DOTALL)
+_WILDCARDS = {"%": ".*", "_": "."}
+
+
+class _GrantLine(NamedTuple):
+    """A line of SHOW GRANTS, such as ``GRANT SELECT, INSERT ON `shop`.* TO `app`@`%```."""
+
+    verb: str
+    privileges: str
+    #: A schema or a pattern in backticks, or ``*`` for the whole server.
+    scope: str
+    grantee: str
+
+
+@dataclass(frozen=True, slots=True)
+class Privileges:
+    """A user's privileges on the server and on whole schemas. Grants on single tables are ignored."""
+
+    grants: tuple[str, ...]
+    #: whether the server reads the schema of a grant as a pattern
+    wildcards: bool = True
+
+    @property
+    def unlimited(self) -> bool:
+        """Whether the user has every privilege everywhere."""
+        return ALL in self._granted_on(None) and not self.revoked()
+
+    @property
+    def account(self) -> tuple[str, str] | None:
+        """The user and host of the first grant. SHOW GRANTS lists a user's own grants before its roles'."""
+        match = _GRANTEE.search("\n".join(self.grants))
+        return (unquoted(match[1]), unquoted(match[2])) if match else None
+
+    def lacks(self, wanted: Iterable[str], schema: str | None = None) -> list[str]:
+        """Return the `wanted` privileges that the user lacks on `schema`, or globally if it is None."""
+        granted = self._granted_on(schema)
+        revoked = self.revoked().get(schema or "", ())
+        return [name for name in wanted if name in revoked or granted.isdisjoint({name, ALL})]
+
+    def has_any(self, wanted: Iterable[str]) -> bool:
+        """Return whether the user has at least one of these global privileges."""
+        return bool({*wanted, ALL} & self._granted_on(None))
+
+    def revoked(self) -> dict[str, list[str]]:
+        """Return, by schema, the privileges that MySQL's partial revokes take away from global grants."""
+        revokes = [line for line in self._lines() if line.verb == "REVOKE"]
+        return {unquoted(line.scope): line.privileges.split(", ") for line in revokes}
+
+    def pattern_for(self, schema: str) -> str:
+        """Return what a GRANT must name to cover this schema alone."""
+        return escape_wildcards(schema) if self.wildcards else schema
+
+    def _specificity(self, pattern: str, schema: str) -> int:
+        """Rank how closely a grant's schema pattern matches `schema`. 0 means that it does not match."""
+        if self.wildcards:
+            return _pattern_specificity(pattern, schema)
+        return 1 if pattern in {schema, escape_wildcards(schema)} else 0
+
+    def _lines(self) -> list[_GrantLine]:
+        """Parse the grants and revokes on the server and on whole schemas, and skip all other lines."""
+        return [_GrantLine(*match.groups()) for match in map(_LINE.match, self.grants) if match]
+
+    def _granted_on(self, schema: str | None) -> set[str]:
+        """Return the privileges that are granted globally or, unless it is None, on `schema`.
+
+        If several patterns of one grantee match the schema, the server applies only the most specific.
+        """
+        granted: set[str] = set()
+        by_grantee: dict[str, list[tuple[int, list[str]]]] = {}
+        for line in self._lines():
+            if line.verb != "GRANT":
+                continue
+            if line.scope == "*":
+                granted.update(re.split(", ?", line.privileges))
+            elif schema is not None:
+                specificity = self._specificity(unquoted(line.scope), schema)
+                if specificity:
+                    by_grantee.setdefault(line.grantee, []).append((specificity, line.privileges.split(", ")))
+        for candidates in by_grantee.values():
+            _, privileges = max(candidates)
+            granted.update(privileges)
+        return granted
+
+
+def _pattern_specificity(pattern: str, schema: str) -> int:
+    """Rank how closely a LIKE pattern matches `schema`. 0 means that it does not match.
+
+    The later the first wildcard comes, the higher the rank. A pattern without wildcards ranks highest.
+    """
+    characters = _PATTERN_CHARACTER.findall(pattern)
+    # An escaped character comes with its backslash, which [-1] leaves out.
+    regex = "".join(_WILDCARDS.get(character) or re.escape(character[-1]) for character in characters)
+    if not re.fullmatch(regex, schema, re.DOTALL):
+        return 0
+    for position, character in enumerate(characters, start=1):
+        if character in _WILDCARDS:
+            return position
+    return len(characters) + 2
+
+
+def matches_schema(pattern: str, schema: str) -> bool:
+    """Return whether the LIKE pattern of a grant or of a replication filter covers `schema`."""
+    return bool(_pattern_specificity(pattern, schema))
+
+
+def escape_wildcards(schema: str) -> str:
+    """Escape the wildcards in a schema's name, so that a grant on it covers no other schema."""
+    return re.sub(r"[\\%_]", r"\\\g<0>", schema)

@@ -1,0 +1,172 @@
+"""Finds the dumps that the logs of a server continue."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource
+from hasteward_sql.mysql.collect.client import Flavour
+from hasteward_sql.mysql.collect.identity import read_identifiers
+from hasteward_sql.mysql.facts.manifest import ServerTime, catalog_of, has_position, position_of
+from hasteward_sql.mysql.recovery.log_events import gtids_by_domain
+from hasteward_sql.mysql.recovery.logs import BinaryLogs
+from hasteward_sql.mysql.recovery.mysql_events import precedes
+from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
+
+#: A smaller difference between two clocks cannot be told from the time that a query takes.
+_SAME_CLOCK = 5
+
+
+def dump_time(logs: BinaryLogs, manifest: Manifest) -> ServerTime:
+    """Return when the dump ran, by the server's clock; an estimate if only the client's time is recorded."""
+    catalog = catalog_of(manifest)
+    if "server_time" in catalog:
+        return catalog["server_time"]
+    ahead = logs.ahead if abs(logs.ahead) > _SAME_CLOCK else 0
+    return {
+        "started": int(datetime.fromisoformat(manifest.started).timestamp()) + ahead,
+        "finished": int(datetime.fromisoformat(manifest.finished).timestamp()) + ahead,
+    }
+
+
+def earliest_recovery_time(logs: BinaryLogs, manifest: Manifest) -> int:
+    """Return the earliest time that this dump can be recovered to: the first whole second after its end."""
+    return dump_time(logs, manifest)["finished"] + 1
+
+
+def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[RestoreSource]:
+    """Yield the backups from which the binary logs lead to the target, newest first by the client's clock.
+
+    The search ends at backups older than the oldest log. Raise Refused, with the reasons, if none is usable.
+    """
+    search = _BaseSearch(logs, options, read_identifiers(logs.context, logs.server))
+    logs_start = logs.created_at(next(file for file, size in logs.sizes.items() if size))
+    for source in options.backups():
+        if search.accepts(source):
+            yield source
+        elif (
+            earliest_recovery_time(logs, source.manifest) <= logs_start
+            and source.snapshot_id not in search.too_late
+        ):
+            break
+    reasons = list(search.reasons)
+    # a client whose clock is ahead dates a backup after a moment that the backup precedes
+    for source in options.later_backups():
+        if search.accepts(source):
+            yield source
+        elif options.target.time and options.target.time.timestamp() < earliest_recovery_time(
+            logs, source.manifest
+        ):
+            break
+    if not search.has_found:
+        first_and_last_two = reasons[:1] + reasons[1:][-2:]
+        why = "; ".join(first_and_last_two) or "there is none from before that moment"
+        hint = "back up the whole server; recovery is possible from then on"
+        if options.target.time or options.target.before:
+            hint = f"choose a moment in the window that `doctor` shows\nif it shows none, {hint}"
+        raise Refused(f"the binary logs continue no backup: {why}", hint=hint, code="recovery.no_base")
+
+
+@dataclass(slots=True)
+class _BaseSearch:
+    """Judges backups, and tells core on which side of the target they are."""
+
+    logs: BinaryLogs
+    options: RecoveryOptions
+    identifiers: dict[str, str]
+    reasons: list[str] = field(default_factory=list)
+    too_late: set[str] = field(default_factory=set)
+    has_found: bool = False
+
+    def accepts(self, source: RestoreSource) -> bool:
+        """Return whether the binary logs lead from this backup to the target, and record the reason if not.
+
+        Also report to core whether the backup lies before or after the target.
+        """
+        manifest, target = source.manifest, self.options.target
+        unfit = _why_unfit(manifest, target)
+        reason = unfit or _why_not_continued(self.logs, manifest, self.identifiers)
+        if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
+            self.too_late.add(source.snapshot_id)
+            self.options.flag_later(source.snapshot_id)
+            reason = "may hold changes from after that moment"
+            if "server_time" in catalog_of(manifest):
+                reason = f"serves only from {format_utc(earliest_recovery_time(self.logs, manifest))}"
+        elif target.time or not unfit:
+            self.options.flag_earlier(source.snapshot_id)
+        if reason:
+            self.reasons.append(f"{source.snapshot_id[:8]} {reason}")
+            return False
+        self.has_found = True
+        return True
+
+    def _is_after(self, manifest: Manifest, moment: float, *, is_in_logs: bool) -> bool:
+        """Return whether the backup may contain changes made after `moment`.
+
+        If the manifest lacks the server's time but its position `is_in_logs`, the times of the events before
+        that position decide.
+        """
+        catalog = catalog_of(manifest)
+        if "server_time" in catalog or not is_in_logs:
+            return moment < earliest_recovery_time(self.logs, manifest)
+        position = position_of(catalog)
+        cursor = LogCursor(self.logs.now)
+        with closing(self.logs.read(position["file"])) as events:
+            for event in events:
+                cursor.take(event)
+                if event.end >= position["offset"] or cursor.time >= int(moment):
+                    break
+        return cursor.time >= int(moment)
+
+
+def _why_unfit(manifest: Manifest, target: RecoveryTarget) -> str:
+    """Return why the manifest alone rules this backup out as the base of a recovery, or ""."""
+    catalog = catalog_of(manifest)
+    if manifest.selected.databases or manifest.selected.exclude_databases:
+        return "leaves out schemas"
+    if not has_position(catalog):
+        reason = catalog.get("no_position")
+        return "has no position in the log" + (f" ({reason})" if reason else "")
+    if _contains_transaction(manifest, target.before):
+        return f"holds {target.before} already"
+    return ""
+
+
+def _contains_transaction(manifest: Manifest, transaction_id: str) -> bool:
+    """Return whether the transaction was committed before the backup's position in the binary log."""
+    catalog = catalog_of(manifest)
+    if catalog["flavour"] == Flavour.MYSQL:
+        return precedes(transaction_id, position_of(catalog))
+    # A GTID of MariaDB is DOMAIN-SERVER-SEQUENCE.
+    domain = transaction_id.partition("-")[0]
+    last_gtid = gtids_by_domain(position_of(catalog)["gtid"]).get(domain)
+    if last_gtid is None:
+        return False
+    return int(last_gtid.rpartition("-")[2]) >= int(transaction_id.rpartition("-")[2])
+
+
+def _why_not_continued(logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str]) -> str:
+    """Return why this server's binary logs do not continue the backup, or "" if they do.
+
+    File names and GTIDs repeat after RESET MASTER and on other servers, so the server's identity and the
+    file's age are checked too. The host name is a last resort, because containers change it.
+    """
+    position = position_of(catalog_of(manifest))
+    file, offset = position["file"], int(position["offset"])
+    ((server_id, hostname),) = logs.server.table(logs.context, "SELECT @@server_id, @@hostname")
+    is_same_server = bool(position["gtid"]) or hostname == position["hostname"]
+    if comparable := identifiers.keys() & manifest.identity.keys():
+        is_same_server = all(identifiers[kind] == manifest.identity[kind] for kind in comparable)
+    is_same_server = is_same_server and catalog_of(manifest)["flavour"] == logs.server.flavour
+    if not is_same_server or int(server_id) != position["server_id"]:
+        return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
+    if not logs.sizes.get(file):
+        return f"needs {file}, which was purged or removed"
+    if not logs.has_position(file, offset, position["gtid"]) or logs.created_at(
+        file
+    ) >= earliest_recovery_time(logs, manifest):
+        return f"does not fit {file}, which was cut or begun anew (RESET MASTER)"
+    return ""

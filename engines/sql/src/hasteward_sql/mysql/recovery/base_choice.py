@@ -1,0 +1,186 @@
+"""Chooses the backup onto which the logs are replayed."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from hasteward import (
+    RecoveryOptions,
+    Refused,
+    RestoreSource,
+    SkippedObject,
+)
+from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.foreign_keys import read_parents
+from hasteward_sql.mysql.facts.doubtful_tables import restored_doubts
+from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of, lacks_rows, position_of
+from hasteward_sql.mysql.recovery.base_backups import usable_dumps
+from hasteward_sql.mysql.recovery.doubts import TableDoubt
+from hasteward_sql.mysql.recovery.initial_doubts import ReplayStart, read_cascades, read_start
+from hasteward_sql.mysql.recovery.log_events import LogEvent
+from hasteward_sql.mysql.recovery.logs import BinaryLogs
+from hasteward_sql.mysql.recovery.relatives import doubted_relatives
+from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
+from hasteward_sql.mysql.recovery.skipped_objects import doubt_owners
+from hasteward_sql.mysql.recovery.table_access import ObjectName
+from hasteward_sql.mysql.restore.server.checks import read_global_variables
+
+
+class _Flaws(NamedTuple):
+    """The drawbacks of a base backup that an older one may avoid. Compares as a tuple, the worst first."""
+
+    #: no dump has kept data, so an undo replays only onto a dump from before its restore
+    lacks_kept_data: bool
+    lacks_rows: bool
+    doubts: int
+    has_migration: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Candidate:
+    """A backup that could be the base of the recovery, with the replay that would follow it."""
+
+    base: RestoreSource
+    route: ReplayRoute
+    flaws: _Flaws
+    #: the tables that are in doubt before the replay
+    first_doubts: set[ObjectName]
+
+
+def choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
+    """Return the newest backup with the fewest flaws, and the part of the logs to replay onto it."""
+    bases = usable_dumps(logs, options)
+    best = _assess_base(logs, next(bases), options)
+    with suppress(Refused):  # older logs need not be whole
+        while any(best.flaws):
+            base = next(bases, None)
+            if not base:
+                break
+            if _has_same_doubts(logs, base, best):
+                continue
+            older = _assess_base(logs, base, options)
+            if older.flaws < best.flaws:
+                best = older
+    return best.base, best.route
+
+
+def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
+    """Return whether the older `base` starts with all the doubtful tables of `best`, and so is no better.
+
+    This avoids reading days of logs for a table that is written during every backup.
+    """
+    if best.flaws.lacks_kept_data or best.flaws.has_migration:
+        return False
+    if best.flaws.lacks_rows and not lacks_rows(catalog_of(base.manifest)):
+        return False
+    return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
+
+
+def _assess_base(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
+    """Read the logs from this backup to the target, and rate the backup as a base.
+
+    The logs are read again with the dump's triggers, views and routines if logged statements may spread doubt
+    through them.
+    """
+    start = read_start(logs, base)
+    first_doubts = set(start.tracker.doubts)
+    route = _read_route(logs, base, options, start)
+    # with MIXED, the server logs a statement only if its programs give the same values again
+    is_suspect = route.tracker.ever_doubted or log_format(logs) != "MIXED"
+    if start.needs_programs or (route.tracker.has_statements and is_suspect):
+        route = _read_route(logs, base, options, read_start(logs, base, with_programs=True))
+    doubts = selected_doubts(route, options, only_of_base=True)
+    flaws = _Flaws(
+        lacks_kept_data=not route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]),
+        lacks_rows=lacks_rows(catalog_of(base.manifest)),
+        doubts=len(doubts),
+        has_migration=start.has_migration,
+    )
+    return _Candidate(base, route, flaws, first_doubts)
+
+
+def revised_route(
+    logs: BinaryLogs,
+    base: RestoreSource,
+    options: RecoveryOptions,
+    route: ReplayRoute,
+    *,
+    scratch: Server,
+    skipped: Sequence[SkippedObject],
+) -> ReplayRoute:
+    """Return the route with the doubts that show once the base is in `scratch`; `route` if there can be none.
+
+    The foreign keys are read there, because the accident may have dropped those of the live server.
+    """
+
+    def route_with(relatives: Mapping[ObjectName, TableDoubt]) -> ReplayRoute:
+        start = read_start(logs, base, with_programs=True)
+        read_cascades(logs.context, scratch, start.tracker)
+        doubt_owners(start.tracker, skipped)
+        start.tracker.relatives.update(relatives)
+        for table, doubt in relatives.items():
+            start.tracker.add(table, doubt)
+        return _read_route(logs, base, options, start)
+
+    if skipped or (route.tracker.has_statements and route.tracker.ever_doubted):
+        route = route_with({})
+    if not lacks_rows(catalog_of(base.manifest)):
+        return route
+    references = [
+        (route.tracker.name(schema, child), route.tracker.name(*parent))
+        for (schema, child, _), parent in read_parents(logs.context, scratch).items()
+    ]
+    relatives: dict[ObjectName, TableDoubt] = {}
+    # statements can carry the doubt from these relatives to the parents of others
+    while True:
+        current = doubted_relatives(route.tracker, references)
+        if current.keys() <= relatives.keys():
+            return route
+        relatives = current | relatives
+        route = route_with(relatives)
+
+
+def selected_doubts(
+    route: ReplayRoute, options: RecoveryOptions, *, only_of_base: bool = False
+) -> list[DoubtEntry]:
+    """Return the requested tables whose rows may be wrong after the replay.
+
+    `only_of_base` keeps only the doubts that the backup causes, which another backup may avoid.
+    """
+    doubts = route.tables_in_doubt(only_of_base=only_of_base)
+    if options.restore is None:
+        return [doubt for doubt in doubts if not options.compares or options.selection.holds(doubt["schema"])]
+    return [
+        doubt
+        for doubt in restored_doubts(doubts, options.restore)
+        if options.restore.databases or options.selection.holds(doubt["schema"])
+    ]
+
+
+def _read_route(
+    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
+) -> ReplayRoute:
+    """Read the events after the backup, and return the part of them that leads to the target."""
+    with closing(events_after(logs, base)) as events:
+        return find_route(
+            events,
+            options.target,
+            catalog_of(base.manifest)["schemas"],
+            logs.now,
+            start.tracker,
+            exact=logs.server.flavour is Flavour.MYSQL,
+        )
+
+
+def log_format(logs: BinaryLogs) -> str:
+    """Return the global ``binlog_format``, in which new sessions log."""
+    return read_global_variables(logs.context, logs.server, "binlog_format")["binlog_format"]
+
+
+def events_after(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
+    """Yield all events that were logged after the position of the backup."""
+    position = position_of(catalog_of(base.manifest))
+    return logs.chain(position["file"], int(position["offset"]), position["gtid"])

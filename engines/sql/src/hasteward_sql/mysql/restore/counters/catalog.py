@@ -1,0 +1,233 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Reads the sequences and AUTO_INCREMENT columns that a restore concerns, with the columns that they feed.
+
+Tables have the names that they will have once the restore is live. `Arrivals` knows where they are till then.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from hasteward import EngineContext
+from hasteward_sql.mysql.collect.catalog import Schema, is_ours, not_system_schema
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, ForeignKeyDefinition
+from hasteward_sql.mysql.collect.parked_tables import TableName
+from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
+from hasteward_sql.mysql.restore.counters.number_feeds import (
+    NumberFeed,
+    NumberPlace,
+    by_origin,
+    feeds_of_default,
+    feeds_of_key,
+    feeds_of_programs,
+    feeds_of_trigger,
+    reached_from,
+)
+
+_BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32}
+_SEQUENCE = "next_not_cached_value, minimum_value, maximum_value, increment, cache_size, cycle_option"
+#: since this version, MySQL answers from statistics that may be a day old
+_CACHES_STATISTICS = (8,)
+
+
+@dataclass(slots=True)
+class Arrivals:
+    """The tables that are about to go live, in a server that has `schemas`."""
+
+    schemas: Mapping[str, Schema]
+    #: where each table waits, by its live name
+    tables: dict[TableName, TableName] = field(default_factory=dict)
+    #: the schemas whose live tables leave
+    replaced: set[str] = field(default_factory=set)
+    #: the feeds of the triggers and foreign keys that are not created yet
+    feeds: list[NumberFeed] = field(default_factory=list)
+
+    def add_schema(self, live: str, waiting: str, marks: Mapping[str, bytes]) -> None:
+        """Record that the tables of the schema `waiting` will replace the tables of `live`.
+
+        `marks` has the schema's programs and its foreign keys into other schemas, which are not created yet.
+        """
+        self.replaced.add(live)
+        for table in self.schemas[waiting].content:
+            self.tables[live, table] = (waiting, table)
+        self.feeds += feeds_of_programs(live, marks.get("programs", b""))
+        for stored in json.loads(marks.get(OWN_KEYS, b"[]")):
+            key = ForeignKeyDefinition(*stored)
+            self.feeds += feeds_of_key((live, key.table), key.clause)
+
+    def locations(self) -> dict[TableName, TableName]:
+        """Map the name that each table will have after the restore to the name that it has now."""
+        staying: dict[TableName, TableName] = {}
+        for schema in self.schemas.values():
+            if schema.name not in self.replaced and not is_ours(schema.name):
+                staying |= {(schema.name, table): (schema.name, table) for table in schema.content}
+        return staying | self.tables
+
+
+@dataclass(frozen=True, slots=True)
+class NumberCounter:
+    """A sequence or an AUTO_INCREMENT, which will give out the numbers from `upcoming` to `last`.
+
+    A sequence that is in use may still give out `cached` numbers before `upcoming`. A `step` of 0 is left to
+    auto_increment_increment.
+    """
+
+    place: NumberPlace
+    feeds: Sequence[NumberFeed]
+    upcoming: int
+    last: int
+    step: int = 1
+    cached: int = 0
+    cycles: bool = False
+
+    def __str__(self) -> str:
+        return f"AUTO_INCREMENT of {self.place}" if self.place.column else f"sequence {self.place}"
+
+
+class CounterCatalog:
+    """Reads the catalog as it will be when `arrivals` are live."""
+
+    def __init__(self, context: EngineContext, server: Server, arrivals: Arrivals) -> None:
+        self._context = context
+        self._server = server
+        self._arrivals = arrivals
+        self._locations = arrivals.locations()
+        self._live_names = {location: name for name, location in self._locations.items()}
+
+    def counters(self) -> list[NumberCounter]:
+        """Return the counters to check: those that are restored, or whose numbers a restored column holds."""
+        limits, default_feeds = self._read_numbered_columns()
+        sequences = [
+            NumberPlace(name)
+            for name, (schema, table) in self._locations.items()
+            if table in self._arrivals.schemas[schema].sequences
+        ]
+        if not limits and not sequences:
+            return []
+        feeds = [*self._arrivals.feeds, *default_feeds, *self._key_feeds(), *self._trigger_feeds()]
+        graph = by_origin(map(self._with_live_names, feeds))
+        fed = {}
+        for place in (*limits, *sequences):
+            affected = [feed for feed in reached_from(place, graph) if self._is_affected(feed)]
+            if affected:
+                fed[place] = [self._with_column_name(feed) for feed in affected]
+        return [*self._auto_increments(fed, limits), *self._sequences(fed)]
+
+    def _read_numbered_columns(self) -> tuple[dict[NumberPlace, int], list[NumberFeed]]:
+        """Return the maximum of each AUTO_INCREMENT column, and the feeds of defaults that use a sequence."""
+        limits: dict[NumberPlace, int] = {}
+        feeds: list[NumberFeed] = []
+        columns = ("COLUMN_NAME", "COLUMN_DEFAULT", "EXTRA", "DATA_TYPE", "COLUMN_TYPE")
+        condition = "(EXTRA LIKE '%auto_increment%' OR COLUMN_DEFAULT LIKE '%nextval(%')"
+        for table, (name, default, extra, kind, declared) in self._rows("COLUMNS", columns, condition):
+            column = NumberPlace(table, name.lower())
+            if "auto_increment" in extra:
+                sign_bits = 0 if "unsigned" in declared else 1
+                limits[column] = 2 ** (_BITS.get(kind, 64) - sign_bits) - 1
+            else:
+                feeds += feeds_of_default(column, default)
+        return limits, feeds
+
+    def _is_affected(self, feed: NumberFeed) -> bool:
+        """Return whether the restore could leave the feed's counter behind the numbers in its column."""
+        if feed.holder.table not in self._locations:
+            return False
+        counter_arrives = feed.origin.table in self._arrivals.tables
+        holder_arrives = feed.holder.table in self._arrivals.tables
+        if feed.copied:
+            # An audit table may hold the ids of many tables, so it counts only if it is of a later moment.
+            return counter_arrives and not holder_arrives
+        return counter_arrives or holder_arrives
+
+    def _rows(
+        self, view: str, columns: Sequence[str], condition: str
+    ) -> Iterator[tuple[TableName, list[str]]]:
+        """Yield the rows of a view of information_schema, each with the live name of its table."""
+        server = self._server
+        names = ("TABLE_SCHEMA", "TABLE_NAME")
+        if view == "TRIGGERS":
+            names = ("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE")
+        selected = ", ".join(map(as_hex, (*names, *columns)))
+        query = (
+            f"SELECT {selected} FROM information_schema.{view} WHERE"
+            f" {not_system_schema(names[0])} AND {condition}"
+        )
+        if server.flavour is Flavour.MYSQL and server.release >= _CACHES_STATISTICS:
+            query = f"SET SESSION information_schema_stats_expiry = 0; {query}"
+        for schema, table, *values in server.rows(self._context, query):
+            if name := self._live_names.get((str(schema), str(table))):
+                yield name, [value or "" for value in values]
+
+    def _key_feeds(self) -> Iterator[NumberFeed]:
+        """Yield a feed for each foreign key column, which gets its numbers from the referenced column."""
+        parents = ("REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME", "REFERENCED_COLUMN_NAME")
+        rows = self._rows("KEY_COLUMN_USAGE", ("COLUMN_NAME", *parents), "REFERENCED_TABLE_NAME IS NOT NULL")
+        for table, (column, schema, parent, referenced) in rows:
+            origin = NumberPlace((schema, parent), referenced.lower())
+            yield NumberFeed(origin, NumberPlace(table, column.lower()))
+
+    def _trigger_feeds(self) -> Iterator[NumberFeed]:
+        """Yield the feeds of the existing triggers that may take the next value of a sequence."""
+        if any(schema.triggers for schema in self._arrivals.schemas.values()):
+            drawing = "UPPER(ACTION_STATEMENT) LIKE '%NEXT%'"
+            for table, (body,) in self._rows("TRIGGERS", ["ACTION_STATEMENT"], drawing):
+                yield from feeds_of_trigger(table, body)
+
+    def _with_live_names(self, feed: NumberFeed) -> NumberFeed:
+        """Return the feed with the names that its tables will have after the restore."""
+        return replace(feed, origin=self._live_place(feed.origin), holder=self._live_place(feed.holder))
+
+    def _live_place(self, place: NumberPlace) -> NumberPlace:
+        """Return the column or sequence with the name that its table will have after the restore."""
+        table = place.table
+        if self._server.lower_case and table not in self._live_names:
+            table = (table[0].lower(), table[1].lower())
+        return replace(place, table=self._live_names.get(table, table))
+
+    def _with_column_name(self, feed: NumberFeed) -> NumberFeed:
+        """Look up the name of the feed's column, if an INSERT without column names gave only its position."""
+        if not feed.holder.position:
+            return feed
+        schema, name = map(text_literal, self._locations[feed.holder.table])
+        condition = (
+            f"TABLE_SCHEMA = {schema} AND TABLE_NAME = {name} AND EXTRA NOT LIKE '%INVISIBLE%'"
+            f" ORDER BY ORDINAL_POSITION LIMIT {feed.holder.position - 1}, 1"
+        )
+        for table, (column,) in self._rows("COLUMNS", ["COLUMN_NAME"], condition):
+            return replace(feed, holder=NumberPlace(table, column.lower()))
+        return feed
+
+    def _auto_increments(
+        self, fed: Mapping[NumberPlace, Sequence[NumberFeed]], limits: Mapping[NumberPlace, int]
+    ) -> Iterator[NumberCounter]:
+        """Read the next value of each AUTO_INCREMENT column in `fed`. `limits` has the columns' maximums."""
+        places = {place.table: place for place in fed if place.column}
+        if not places:
+            return
+        for table, (upcoming,) in self._rows("TABLES", ["AUTO_INCREMENT"], "TABLE_TYPE <> 'VIEW'"):
+            if place := places.get(table):
+                # The type's maximum is ignored as a sentinel: raised past it, the table would take no row.
+                yield NumberCounter(place, fed[place], int(upcoming or 1), last=limits[place] - 1)
+
+    def _sequences(self, fed: Mapping[NumberPlace, Sequence[NumberFeed]]) -> Iterator[NumberCounter]:
+        """Read the state of each sequence in `fed`, which maps counters to the columns that they feed."""
+        places = [place for place in fed if not place.column]
+        queries = [f"SELECT {_SEQUENCE} FROM {qualified(*self._locations[place.table])}" for place in places]
+        rows = []
+        for batch in batches(queries):
+            rows += self._server.table(self._context, "; ".join(batch))
+        for place, row in zip(places, rows, strict=True):
+            upcoming, lowest, highest, step, cache, cycles = map(int, row)
+            may_be_in_use = self._locations[place.table] == place.table
+            yield NumberCounter(
+                place,
+                fed[place],
+                upcoming,
+                last=lowest if step < 0 else highest,
+                step=step,
+                cached=cache if may_be_in_use and not cycles else 0,
+                cycles=bool(cycles),
+            )

@@ -1,0 +1,169 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Tells whether a kept schema has sessions, or was written to after it was set aside.
+
+The server knows in which second a table was last changed, but InnoDB forgets that at a restart. So the marker
+table also gets the number of rows of each small table.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+
+from hasteward import EngineContext, HastewardError, KeptData, RunFailed, Warned, some_of
+from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, read_schemas
+from hasteward_sql.mysql.collect.client import Server, as_hex
+from hasteward_sql.mysql.collect.history import read_survey
+from hasteward_sql.mysql.collect.marks import set_mark_sql
+from hasteward_sql.mysql.facts.quoting import literal, qualified
+from hasteward_sql.mysql.restore.kept_data import check_unneeded
+from hasteward_sql.mysql.restore.server.checks import count_sessions
+
+#: row of the marker table, with a `_Baseline`
+_BASELINE = "baseline"
+#: limits for counting rows, which must not delay a restore
+_COUNTED_TABLES = 200
+_COUNTED_ROWS = 100_000
+_TABLES_IN_A_QUERY = 25
+#: a query has to fit into the URL of an exec
+_SCHEMAS_IN_A_QUERY = 20
+#: MySQL would answer from a cache that is up to a day old
+_UNCACHED = "SET time_zone = '+00:00' /*!80003 , information_schema_stats_expiry = 0 */;"
+
+
+@dataclass(frozen=True, slots=True)
+class _Baseline:
+    """When each table was last `changed`, and how many `rows` it had, right after the swap."""
+
+    changed: Mapping[str, str]
+    rows: Mapping[str, int]
+
+
+def record_baselines(context: EngineContext, server: Server, names: Sequence[str]) -> None:
+    """Record the state of schemas that were just set aside, so that later writes to them can be detected.
+
+    A failure is ignored; writes are then detected only by the tables' change times.
+    """
+    for start in range(0, len(names), _SCHEMAS_IN_A_QUERY):
+        with contextlib.suppress(HastewardError):
+            _record_together(context, server, names[start : start + _SCHEMAS_IN_A_QUERY])
+
+
+def _record_together(context: EngineContext, server: Server, names: Sequence[str]) -> None:
+    """Store in each schema's marker table its tables' change times and its smallest tables' row counts.
+
+    The schemas share the queries, because starting a client takes longer than running them.
+    """
+    existing = read_schemas(context, server, *names)
+    schemas = [existing[name] for name in names if name in existing and existing[name].content]
+    if not schemas:
+        return
+    smallest = {}
+    for schema in schemas:
+        tables = [table for table in schema.content if schema.tables[table] == "InnoDB"]
+        smallest[schema.name] = sorted(tables, key=schema.sizes.__getitem__)[:_COUNTED_TABLES]
+    rows = _count_rows(context, server, smallest)
+    changed = _change_times(context, server, list(smallest))
+    statements = []
+    for name in smallest:
+        baseline = _Baseline(changed[name], rows[name])
+        statements.append(set_mark_sql(name, _BASELINE, json.dumps(asdict(baseline)).encode()))
+    server.run(context, *statements, what="marking the replaced schemas")
+
+
+def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -> dict[str, str]:
+    """Return a reason for each chosen schema that has sessions or new writes, and so needs --force."""
+    survey = read_survey(context, server)
+    session_counts = count_sessions(context, server)
+    used = {}
+    for name in (data.name for data in chosen):
+        if name not in survey.schemas:
+            continue  # `discard` refuses
+        if session_counts[name]:
+            used[name] = f"it is open in {counted(session_counts[name], 'session')}"
+            continue
+        try:
+            if tables := _written_tables(context, server, survey.schemas[name], survey.marks[name]):
+                used[name] = f"it was written to after it was set aside ({some_of(tables)})"
+        except RunFailed as error:
+            if "ERROR 1205" in error.message:
+                used[name] = "a session has locked one of its tables"
+            else:
+                text = f"cannot tell whether {name} was written to: {error.message}"
+                context.reporter.emit(Warned("discard.unchecked", text))
+    if used:
+        # a skip must not hide a refusal, which no --force overrides
+        check_unneeded(context, server, survey, chosen)
+    return used
+
+
+def _written_tables(
+    context: EngineContext, server: Server, schema: Schema, marks: Mapping[str, bytes]
+) -> list[str]:
+    """Return the tables of a kept schema that were created or written to after it was set aside.
+
+    Change times and row counts are compared with the recorded baseline. Without a baseline only times count.
+    """
+    changed = _change_times(context, server, [schema.name])[schema.name]
+    if MARKER_TABLE not in changed:
+        return []
+    # a swap writes to the marker table last
+    set_aside = changed[MARKER_TABLE]
+    if _BASELINE not in marks:
+        known = json.loads(marks["tables"]) if "tables" in marks else schema.content
+        return [table for table in schema.content if table not in known or changed.get(table, "") > set_aside]
+    baseline = _Baseline(**json.loads(marks[_BASELINE]))
+    counted_before = [table for table in schema.content if table in baseline.rows]
+    rows = _count_rows(context, server, {schema.name: counted_before})[schema.name]
+    written = []
+    for table in schema.content:
+        is_new = table not in baseline.changed
+        time = changed.get(table, "")
+        is_later = time >= set_aside and time != baseline.changed.get(table)
+        if is_new or is_later or rows.get(table) != baseline.rows.get(table):
+            written.append(table)
+    return written
+
+
+def _change_times(
+    context: EngineContext, server: Server, schemas: Sequence[str]
+) -> dict[str, dict[str, str]]:
+    """Return when each table was last changed, by schema and table: ``2026-01-02 03:04:05``, or "".
+
+    The marker table always has a time, if only the time of its creation.
+    """
+    columns = ", ".join(map(as_hex, ("TABLE_SCHEMA", "TABLE_NAME", "UPDATE_TIME", "CREATE_TIME")))
+    names = ", ".join(map(literal, schemas))
+    select = (
+        f"SELECT {columns} FROM information_schema.TABLES WHERE CAST(TABLE_SCHEMA AS BINARY) IN ({names})"
+    )
+    times: dict[str, dict[str, str]] = defaultdict(dict)
+    for schema, table, updated, created in server.rows(context, f"{_UNCACHED} {select}"):
+        fallback = created if table == MARKER_TABLE else None
+        times[str(schema)][str(table)] = updated or fallback or ""
+    return times
+
+
+def _count_rows(
+    context: EngineContext, server: Server, tables: Mapping[str, Sequence[str]]
+) -> dict[str, dict[str, int]]:
+    """Count the rows of `tables`, which are listed by schema. Each count stops at `_COUNTED_ROWS`."""
+    names = []
+    for schema, schema_tables in tables.items():
+        names += [(schema, table) for table in schema_tables]
+    statements = [
+        f"SELECT COUNT(*) FROM (SELECT 1 FROM {qualified(schema, table)} LIMIT {_COUNTED_ROWS}) counted;"
+        for schema, table in names
+    ]
+    counts: list[int] = []
+    for start in range(0, len(statements), _TABLES_IN_A_QUERY):
+        batch = " ".join(statements[start : start + _TABLES_IN_A_QUERY])
+        counts += map(int, server.plain(context, f"SET lock_wait_timeout = 2; {batch}").split())
+    rows: dict[str, dict[str, int]] = {schema: {} for schema in tables}
+    for (schema, table), count in zip(names, counts, strict=True):
+        rows[schema][table] = count
+    return rows

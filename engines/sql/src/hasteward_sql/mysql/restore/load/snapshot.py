@@ -1,0 +1,573 @@
+"""Loads accounts and schemas of a snapshot into a server, reading the stored file once."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import chain
+
+from hasteward import (
+    EngineContext,
+    Manifest,
+    RestoreSource,
+    RunFailed,
+    Section,
+    SectionBytes,
+    StepDone,
+    Unproven,
+    Warned,
+    Workers,
+    some_of,
+)
+from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.collect.accounts import create_accounts, open_journal
+from hasteward_sql.mysql.collect.capacity import LoadCapacity, end_statements, read_load_capacity
+from hasteward_sql.mysql.collect.catalog import CrossSchemaKey, Schema, read_schemas
+from hasteward_sql.mysql.collect.client import Flavour, Server, release
+from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, crossings_of, drop_waiting_keys, redirect_keys
+from hasteward_sql.mysql.collect.marks import create_marker_sql, origin_sql, set_mark_sql
+from hasteward_sql.mysql.collect.remote_servers import missing_servers
+from hasteward_sql.mysql.dump.section_writer import schema_options_sql
+from hasteward_sql.mysql.facts.compatibility import (
+    needs_new_row_end,
+    rejects_sandbox,
+    strip_first_sandbox,
+    with_autocommit,
+    with_new_row_end,
+    with_unique_checks,
+)
+from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
+from hasteward_sql.mysql.facts.preamble import SelectsSchemaError, checked_head
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite
+from hasteward_sql.mysql.facts.quoting import identifier
+from hasteward_sql.mysql.facts.rejections import rejection_in
+from hasteward_sql.mysql.facts.scanner import Chunks
+from hasteward_sql.mysql.facts.table_filter import (
+    detached_definition,
+    only_table,
+    redirect_sequences,
+    with_definitions,
+)
+from hasteward_sql.mysql.facts.table_offsets import Span
+from hasteward_sql.mysql.restore.load.empty_schema import abandon_schema, is_linked, marked_sql, stands_alone
+from hasteward_sql.mysql.restore.load.generated_columns import recompute_generated_columns
+from hasteward_sql.mysql.restore.load.parallel import SchemaLoader, index_work, short_upload_limit
+from hasteward_sql.mysql.restore.load.salvage import Salvage
+from hasteward_sql.mysql.restore.load.sequences import advance_sequences
+from hasteward_sql.mysql.restore.programs.events import how_to_enable
+from hasteward_sql.mysql.restore.server.checks import check_movable, local_names
+from hasteward_sql.mysql.restore.server.cleanup import drop_ours
+from hasteward_sql.mysql.restore.server.write_barriers import WriteBarriers
+from hasteward_sql.mysql.restore.swap.schemas import SwapNames
+from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments
+
+#: bytes of the files in which indexes are sorted, for each byte of rows in the dump
+_SORT_SPACE_FACTOR = 3
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreItem:
+    """One schema to restore, or only its `table`.
+
+    `name` is the schema's name in the snapshot, and `entry` its part of the manifest. `names` has its names
+    on the server, and `live` is what the server has now. `rewrite` changes its programs and views.
+    """
+
+    name: str
+    names: SwapNames
+    entry: SchemaEntry
+    live: Schema
+    rewrite: Rewrite | None = None
+    table: str = ""
+    #: set if the table comes back under its own name
+    belongings: TableAttachments | None = None
+    barriers: WriteBarriers | None = None
+    #: whether the table exists, and gets the loaded rows
+    replaces_rows: bool = False
+
+
+@dataclass(slots=True)
+class LoadState:
+    """Progress of the load: messages, and the created accounts with their default roles.
+
+    `definitions` holds stored programs and views by live schema, for schemas that replace nothing;
+    they are kept in memory because no later run completes such a schema. `plain` is set when the client
+    rejects the first line of the dump (the sandbox command) or the dump selects its schema; such lines are
+    then left out. `switched_off` has a line for each event that may have been on.
+    """
+
+    #: the accounts and the remote servers to create
+    accounts: Collection[str]
+    servers: Collection[str]
+    checks: list[str] = field(default_factory=list)
+    made: dict[str, str] = field(default_factory=dict)
+    definitions: dict[str, dict[str, bytes]] = field(default_factory=dict)
+    plain: bool = False
+    switched_off: dict[tuple[str, str], str] = field(default_factory=dict)
+
+
+def load(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    loading: LoadState,
+) -> None:
+    """Load the accounts and `items` of a snapshot, then check the loaded tables against the manifest.
+
+    If the client rejects the sandbox command, or the dump selects a schema, the load starts again without
+    those lines.
+    """
+    open_journal(context, server, loading.accounts)
+    try:
+        _load_sections(context, server, source, items, loading)
+    except (RunFailed, SelectsSchemaError) as error:
+        if not isinstance(error, SelectsSchemaError) and not rejects_sandbox(error):
+            raise
+        remove_loaded(context, server, items)
+        loading.plain = True
+        _load_sections(context, server, source, items, loading)
+    for item in items:
+        if deferred := _deferred_keys(source, item):
+            names = item.names
+            body = drop_waiting_keys(context, server, names.new, names.live, deferred)
+            server.run(
+                context, set_mark_sql(names.new, OWN_KEYS, body), what=f"keeping the keys of {names.live}"
+            )
+    schemas = read_schemas(context, server)
+    check_movable(context, server, [schemas[item.names.new] for item in items if not item.names.in_place])
+    loading.checks = [_verify_tables(context, server, item, schemas[item.names.new]) for item in items]
+    catalog = catalog_of(source.manifest)
+    # a restore test compares its server with the dump, so there the sequences stay as they were dumped
+    if catalog.get("galera") and not server.scratch:
+        for item in items:
+            recorded = catalog.get("next_values", {}).get(item.name, {})
+            advance_sequences(context, server, schemas[item.names.new], item.names.live, recorded)
+    zone = str(catalog.get("time_zone") or "")
+    recompute_generated_columns(context, server, [item.names.new for item in items], zone)
+
+
+def remove_loaded(context: EngineContext, server: Server, items: Sequence[RestoreItem]) -> None:
+    """Clean up after a failed load: drop the temporary schemas, and unmark live schemas that are empty."""
+    schemas = read_schemas(context, server)
+    for names in (item.names for item in items):
+        if names.fresh and names.live in schemas and schemas[names.live].loading:
+            abandon_schema(context, server, schemas[names.live])
+        if not names.in_place and names.new in schemas:
+            drop_ours(context, server, names.new)
+
+
+def _load_sections(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    loading: LoadState,
+) -> None:
+    """Read the dump once: create accounts and remote servers, load tables, and save programs and views."""
+    by_name = {item.name: item for item in items}
+    keys = _section_keys(context, server, items, loading)
+    pending_accounts: dict[str, str] = {}
+    with _running_loader(context, server, source, items, plain=loading.plain) as loader:
+        for section, chunks in source.read(keys):
+            context.check_lease()
+            if section.kind == "account":
+                pending_accounts[section.name] = _join_chunks(chunks).decode()
+                continue
+            if section.kind == "server":
+                server.load(context, [_join_chunks(chunks)], what=f"server {section.name}", short=True)
+                continue
+            # the accounts precede the schemas in a dump, and are created together
+            loading.made |= create_accounts(context, server, pending_accounts)
+            pending_accounts = {}
+            item = by_name[section.name]
+            if section.kind == "tables":
+                loader.load_tables(item, section, chunks)
+                continue
+            texts = loading.definitions.setdefault(item.names.live, {})
+            texts[section.kind] = _rewritten(context, item, _join_chunks(chunks), loading)
+    _store_definitions(context, server, items, loading)
+
+
+def _section_keys(
+    context: EngineContext, server: Server, items: Sequence[RestoreItem], loading: LoadState
+) -> list[str]:
+    """Return the dump's sections to read: for `items`, and for the missing accounts and remote servers."""
+    keys = [f"tables:{item.name}" for item in items]
+    for item in items:
+        if not item.table:
+            keys += [f"{kind}:{item.name}" for kind in ("programs", "views")]
+    keys += [f"account:{name}" for name in loading.accounts if name not in loading.made]
+    keys += [f"server:{name}" for name in missing_servers(context, server, loading.servers)]
+    return keys
+
+
+def _store_definitions(
+    context: EngineContext, server: Server, items: Sequence[RestoreItem], loading: LoadState
+) -> None:
+    """Move the programs and views of each schema to be swapped from memory into its marker table.
+
+    A later run can then finish an interrupted swap.
+    """
+    statements = []
+    for item in items:
+        if not (item.names.fresh or item.table):
+            definitions = loading.definitions.pop(item.names.live)
+            statements += [set_mark_sql(item.names.new, part, body) for part, body in definitions.items()]
+    if statements:
+        context.check_lease()
+        server.run(context, *statements, what="keeping the programs and views")
+
+
+@dataclass(slots=True)
+class _Loader:
+    """Hands the tables of one schema after another to the workers, which load them in parallel pieces.
+
+    `spans` says where the dump of each schema is cut.
+    """
+
+    context: EngineContext
+    server: Server
+    source: RestoreSource
+    workers: Workers
+    spans: Mapping[str, Sequence[Span]]
+    plain: bool
+    #: only in these schemas may sessions be ended
+    created: set[str]
+    #: the schemas that the server had before
+    existing: Collection[str]
+    #: small schemas share a session up to so many bytes, because starting one takes longer than their rows
+    batch_bytes: int
+    waiting: list[tuple[RestoreItem, bytes]] = field(default_factory=list)
+    begun: list[SchemaLoader] = field(default_factory=list)
+    #: the last schema that is loaded while no other is
+    last_exclusive: SchemaLoader | None = None
+
+    def load_tables(self, item: RestoreItem, section: Section, chunks: SectionBytes) -> None:
+        """Create a schema and start loading its tables. Small schemas are batched until `flush`."""
+        exclusive = not stands_alone(self.source.manifest, item.name, item.entry)
+        adapters = _adapters(self.server, self.source, item, plain=self.plain)
+        adapt = partial(_apply_adapters, adapters)
+        spans = self.spans[item.name]
+        is_small = section.length <= self.batch_bytes and not exclusive and not spans
+        waiting_bytes = sum(len(data) for _, data in self.waiting)
+        if not is_small or waiting_bytes + section.length > self.batch_bytes:
+            self.flush()
+        if is_small:
+            data = _join_chunks(adapt(checked_head(chunks, strip=self.plain)))
+            self.waiting.append((item, data))
+            return
+        pieces = self._begin([item], adapt, exclusive=exclusive)
+        if spans:
+            pieces.cut(chunks, item.entry["head"], spans, length=section.length)
+        elif self.server.algorithm == section.algorithm and not adapters:
+            # the bytes are sent unchanged, so the manifest has their digest already
+            pieces.whole(checked_head(chunks.fed(), strip=False), known=section.fed_digest)
+        else:
+            pieces.whole(checked_head(chunks, strip=self.plain), known="")
+
+    def flush(self) -> None:
+        """Start loading the small schemas that are waiting, together in one session."""
+        waiting, self.waiting = self.waiting, []
+        if waiting:
+            pieces = self._begin([item for item, _ in waiting], iter, exclusive=False)
+            pieces.together([(item.names.live, item.names.new, data) for item, data in waiting])
+
+    def name_rejected(self, items: Sequence[RestoreItem]) -> None:
+        """After a failure: raise an error that names the rejected index or constraint, if there is one."""
+        by_schema = {item.names.new: item for item in items}
+        for pieces in self.begun:
+            for schema, rejection in pieces.rejected.items():
+                if rejection is not None:
+                    with contextlib.closing(self._read_again(by_schema[schema])) as chunks:
+                        self._salvage(items).name_object(schema, chunks, rejection)
+
+    def reload_rejected(self, items: Sequence[RestoreItem]) -> None:
+        """Load the schemas with a rejected object again, without such objects."""
+        by_schema = {item.names.new: item for item in items}
+        salvage = self._salvage(items)
+        for pieces in self.begun:
+            for schema, rejection in pieces.rejected.items():
+                item = by_schema[schema]
+                _require_closed(self.server, item)
+                text = f"an object was rejected, so {item.names.live} is loaded again, table by table"
+                self.context.reporter.emit(StepDone("restore", text))
+                salvage.reload(schema, partial(self._read_again, item), rejection)
+        salvage.add_foreign_keys()
+
+    def _salvage(self, items: Sequence[RestoreItem]) -> Salvage:
+        """Return the helper that finds and skips rejected objects in the loaded schemas of `items`."""
+        return Salvage(self.context, self.server, {item.names.new: item.names.live for item in items})
+
+    def _read_again(self, item: RestoreItem) -> Generator[bytes | memoryview]:
+        """Read a schema's tables from the snapshot a second time, adapted as for the first load."""
+        for _, stored in self.source.read([f"tables:{item.name}"]):
+            chunks = checked_head(stored, strip=True)
+            adapters = _adapters(self.server, self.source, item, plain=self.plain)
+            yield from _apply_adapters(adapters, chunks)
+
+    def _begin(
+        self, items: Sequence[RestoreItem], adapt: Callable[[Chunks], Chunks], *, exclusive: bool
+    ) -> SchemaLoader:
+        """Schedule the creation of the schemas of `items`, and return the `SchemaLoader` that will load them.
+
+        An `exclusive` load waits for all earlier loads, and all later loads wait for it.
+        """
+        wait_for = []
+        for earlier in self.begun:
+            if exclusive or earlier is self.last_exclusive:
+                wait_for += earlier.last
+        name = some_of([item.names.live for item in items])
+        pieces = SchemaLoader(
+            self.context, self.server, self.workers, name, items[0].names.new, adapt, wait_for
+        )
+        self.begun.append(pieces)
+        if exclusive:
+            self.last_exclusive = pieces
+        pieces.then(partial(self._create_schemas, items, name))
+        return pieces
+
+    def _create_schemas(self, items: Sequence[RestoreItem], name: str) -> None:
+        """Create and mark the schemas that `items` are loaded into. `name` describes them in messages."""
+        # A schema that was missing gets CREATE DATABASE, which fails if somebody has created it meanwhile.
+        reused = [
+            item.names.live for item in items if item.names.in_place and item.names.live in self.existing
+        ]
+        current = read_schemas(self.context, self.server) if reused else {}
+        schemas = {live: current[live] for live in reused if live in current}
+        statements = []
+        # In-place schemas come last: they run USE, by which replication filters would judge what follows.
+        for item in sorted(items, key=lambda item: item.names.in_place):
+            statements += _create_sql(self.context, item, schemas)
+        self.server.run(self.context, *statements, what=f"creating a schema for {name}")
+        self.created.update(item.names.new for item in items)
+
+
+def _require_closed(server: Server, item: RestoreItem) -> None:
+    """Raise RunFailed if an application could have written to a schema that has to be loaded again.
+
+    The second load drops the tables of the first, and would lose those writes.
+    """
+    if item.barriers is None or item.barriers.closes_schema:
+        return
+    schema = item.names.live
+    raise RunFailed(
+        f"to skip an object, {schema} has to be loaded again, which would discard an application's rows:"
+        f" {server.user} cannot create the triggers that keep writes out",
+        hint=f"give {server.user} TRIGGER on {schema}; with a binary log, also SET GLOBAL"
+        " log_bin_trust_function_creators = 1 (a managed service has a parameter for it); then restore again",
+        code="restore.failed",
+    )
+
+
+@contextlib.contextmanager
+def _running_loader(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    *,
+    plain: bool,
+) -> Iterator[_Loader]:
+    """Yield a loader with running workers, and wait at the end of the block until all tables are loaded.
+
+    If the server rejects an object, the error names it; if skipping is allowed, its schema is loaded again.
+    """
+    loader = _build_loader(context, server, source, items, plain=plain)
+    try:
+        with loader.workers:
+            yield loader
+            loader.flush()
+    except RunFailed as error:
+        if rejection_in(error) and not server.omissions.allowed:
+            loader.name_rejected(items)
+        raise
+    loader.reload_rejected(items)
+
+
+def _build_loader(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    *,
+    plain: bool,
+) -> _Loader:
+    """Return a loader with as many workers as the server has capacity for, if the work can be divided."""
+    is_divisible = len(items) > 1 or any(item.entry.get("spans") and not item.table for item in items)
+    room = (
+        read_load_capacity(context, server)
+        if is_divisible and context.tuning.parallel != 1
+        else LoadCapacity()
+    )
+    spans = _choose_spans(server, source.manifest, items, room)
+    keys = {f"tables:{item.name}" for item in items}
+    size = sum(section.length for section in source.manifest.sections if section.key in keys)
+    work = size + sum(index_work(span) for span in chain.from_iterable(spans.values()))
+    batch_bytes = min(short_upload_limit(room.sessions), size // room.sessions) if len(items) > 1 else 0
+    existing = read_schemas(context, server)
+    created: set[str] = set()
+    stop = partial(end_statements, context, server, created)
+    workers = Workers(context, room.sessions, stop=stop, work=work, about=size)
+    return _Loader(
+        context,
+        server,
+        source,
+        workers,
+        spans,
+        plain=plain,
+        created=created,
+        existing=existing,
+        batch_bytes=batch_bytes,
+    )
+
+
+def _choose_spans(
+    server: Server, manifest: Manifest, items: Sequence[RestoreItem], room: LoadCapacity
+) -> dict[str, list[Span]]:
+    """Choose the parts of each schema's dump that are loaded separately: in parallel, or with late indexes.
+
+    Indexes are built after the rows as far as there is disk space to sort them. In Galera they never are,
+    because the whole cluster accepts no write while an index is built.
+    """
+    chosen: dict[str, list[Span]] = {}
+    space = None if server.galera else room.sort_space
+    for item in items:
+        chosen[item.name] = []
+        if item.table:
+            continue
+        for numbers in item.entry.get("spans", ()):
+            span = Span(*numbers)
+            needed = span.size * _SORT_SPACE_FACTOR
+            if span.indexes and space is not None and needed <= space and not is_linked(manifest, item.name):
+                chosen[item.name].append(span)
+                space -= needed
+            elif room.sessions > 1:
+                chosen[item.name].append(replace(span, indexes=0))
+    return chosen
+
+
+def _join_chunks(chunks: Chunks) -> bytes:
+    return b"".join(bytes(chunk) for chunk in chunks)
+
+
+def _rewritten(context: EngineContext, item: RestoreItem, text: bytes, loading: LoadState) -> bytes:
+    """Apply the item's rewrite, if any, to dumped programs or views.
+
+    Record the events that end up disabled, and warn about programs that may still use the old schema name.
+    """
+    if item.rewrite is None:
+        return text
+    live = item.names.live
+    result = item.rewrite.apply(text)
+    for name, definer in result.events.items():
+        loading.switched_off[live, name] = how_to_enable(live, name, definer)
+    if result.events and not item.rewrite.switch_off:
+        events = ", ".join(result.events)
+        warning = f"events of {live} stay off, because nothing tells whether they ran: {events}"
+        context.reporter.emit(Warned("restore.events", warning))
+    if result.unsure:
+        warning = f"these programs of {live} may still use schema {item.name}: {', '.join(result.unsure)}"
+        context.reporter.emit(Warned("restore.old_name", warning))
+    return result.text
+
+
+def _create_sql(context: EngineContext, item: RestoreItem, schemas: Mapping[str, Schema]) -> list[str]:
+    """Return the statements that create and mark the schema to load `item` into, with its dumped options."""
+    names = item.names
+    entry = item.entry
+    comment = str(entry.get("comment") or "")
+    encrypted = entry.get("encrypted")
+    options = schema_options_sql(
+        Schema(names.new, entry["charset"], entry["collation"], comment=comment, encrypted=encrypted)
+    )
+    if names.in_place:
+        return marked_sql(context, schemas, names.live, options)
+    create = f"CREATE DATABASE {identifier(names.new)} {options}"
+    return [create, create_marker_sql(names.new), *origin_sql(context, names.new, names.live)]
+
+
+def _deferred_keys(source: RestoreSource, item: RestoreItem) -> list[CrossSchemaKey]:
+    """Return the item's foreign keys into other schemas that are added only after its swap, if it has one."""
+    return [] if item.names.fresh or item.table else crossings_of(source.manifest, item.name)
+
+
+def _adapters(
+    server: Server, source: RestoreSource, item: RestoreItem, *, plain: bool
+) -> list[Callable[[Chunks], Chunks]]:
+    """Return the filters that change an item's dump on its way to the server, in the order to apply them."""
+    steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
+    if item.belongings:
+        steps.append(partial(item.belongings.find_incoming, table=(item.name, item.table)))
+    if item.table:
+        steps.append(partial(only_table, table=item.table, sequences=item.entry.get("sequences", ())))
+    if change := _definition_editor(server, item):
+        steps.append(partial(with_definitions, change=change))
+    if deferred := _deferred_keys(source, item):
+        steps.append(partial(redirect_keys, targets={key.target for key in deferred}))
+    if server.galera:
+        steps.append(with_autocommit)
+    if server.omissions.allowed and server.flavour is Flavour.MYSQL:
+        # through its change buffer, MySQL may admit a duplicate into a unique index
+        steps.append(with_unique_checks)
+    dumped_release = release(source.manifest.server_version)
+    if item.entry.get("versioned") and needs_new_row_end(dumped_release, server.release):
+        steps.append(with_new_row_end)
+    if item.barriers:
+        steps.append(item.barriers.added_to)
+    return steps
+
+
+def _apply_adapters(adapters: Sequence[Callable[[Chunks], Chunks]], chunks: Chunks) -> Chunks:
+    """Pass a dump through each of the filters in turn."""
+    for adapt in adapters:
+        chunks = adapt(chunks)
+    return chunks
+
+
+def _definition_editor(server: Server, item: RestoreItem) -> Callable[[bytes], bytes] | None:
+    """Return the function that edits CREATE TABLE for a single table or a renamed schema, or None."""
+    if item.belongings:
+        return item.belongings.take_from
+    if item.table:
+        return partial(detached_definition, checks_named=server.flavour is Flavour.MARIADB)
+    if item.rewrite and item.rewrite.old and server.flavour is Flavour.MARIADB:
+        return partial(redirect_sequences, old=item.name, new=item.names.live)
+    return None
+
+
+def _verify_tables(context: EngineContext, server: Server, item: RestoreItem, loaded: Schema) -> str:
+    """Raise Unproven unless `loaded` has exactly the snapshot's tables. Report and return a summary."""
+    actual = sorted(loaded.content)
+    expected = sorted(local_names(server, item.entry["tables"]))
+    if actual != expected:
+        differ = ", ".join(sorted(set(actual) ^ set(expected)))
+        raise Unproven(f"the tables of {item.names.live} differ from the snapshot: {differ}")
+    _warn_of_differences(context, server, item, loaded)
+    text = f"{item.names.live}: {counted(len(actual), 'table')}, digest verified on the server"
+    context.reporter.emit(StepDone("restore", text))
+    return text
+
+
+def _warn_of_differences(context: EngineContext, server: Server, item: RestoreItem, loaded: Schema) -> None:
+    """Warn about loaded tables with another storage engine, without their rows, or with rounded values.
+
+    A server replaces a storage engine that it lacks with its default engine.
+    """
+    tables = item.entry["tables"]
+    live = item.names.live
+    converted = []
+    for name, engine in zip(local_names(server, tables), tables.values(), strict=True):
+        if loaded.tables[name] != engine:
+            converted.append(f"{name} ({engine}, now {loaded.tables[name]})")
+    if converted:
+        text = f"the server lacks the storage engine of tables of {live}: {', '.join(converted)}"
+        context.reporter.emit(Warned("restore.engine", text))
+    if empty := item.entry.get("without_rows"):
+        text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"
+        context.reporter.emit(Warned("restore.without_rows", text))
+    if rounded := item.entry.get("rounded"):
+        text = f"the snapshot has six digits of the FLOAT columns of {live}: {', '.join(rounded)}"
+        context.reporter.emit(Warned("restore.rounded", text))

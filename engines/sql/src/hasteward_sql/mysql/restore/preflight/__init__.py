@@ -1,0 +1,1 @@
+"""Selects what is restored, checks it against the server, and makes the plan."""

@@ -1,0 +1,137 @@
+"""Restores under a new name, or from another cluster. Such a copy must not act as the original."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+
+from hasteward import EngineContext, InvalidInput, Manifest, RestoreOptions, some_of
+from hasteward_sql.mysql.collect.accounts import split_account_name
+from hasteward_sql.mysql.collect.catalog import (
+    NAME_CHARACTERS,
+    SYSTEM,
+    Schema,
+    account_name,
+    read_account_names,
+)
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.foreign_keys import crossings_of
+from hasteward_sql.mysql.facts.manifest import catalog_of, may_have_events
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User
+from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
+from hasteward_sql.mysql.restore.server.checks import local_names
+
+#: the prefix of our schemas and marker tables, and the prefix that the server takes for a file name
+_RESERVED = ("hasteward_", "#mysql50#")
+#: storage engines that show the rows of other tables, so that a dump has none
+_NO_ROWS = ("mrg_myisam", "federated", "spider")
+
+
+def check_new_name(server: Server, schemas: Mapping[str, Schema], item: RestoreItem, name: str) -> None:
+    """Raise InvalidInput unless the schema or table of `item` can get `name` and replace nothing unasked."""
+    has_valid_characters = all("\0" < character <= "\uffff" for character in name)
+    if len(name) > NAME_CHARACTERS or name.endswith(" ") or not has_valid_characters:
+        raise InvalidInput(
+            f"{name!r} cannot be a name in {server.flavour}",
+            hint=f"give --as at most {NAME_CHARACTERS} characters, without emoji or a space at the end",
+            code="restore.name",
+        )
+    if name.lower().startswith(_RESERVED):
+        raise InvalidInput(f"the name {name} is reserved", hint="give --as another one", code="restore.name")
+    live = schemas.get(item.names.live)
+    if item.table:
+        _check_new_table(server, live, item, name)
+        return
+    # a schema that a restore has left incomplete is replaced, with consent
+    is_taken = live is not None and not live.loading
+    if is_taken or name.lower() in SYSTEM:
+        raise _name_taken_error(f"schema {name}")
+
+
+def _check_new_table(server: Server, live: Schema | None, item: RestoreItem, name: str) -> None:
+    """Raise InvalidInput if the schema is missing, `name` is taken, or the table has no rows of its own."""
+    if live is None:
+        raise InvalidInput(
+            f"there is no schema {item.name} in {server.where} to restore the table into",
+            hint="create it first, or restore the whole schema: leave out --table",
+            code="restore.no_live_database",
+        )
+    (local_name,) = local_names(server, [name])
+    if local_name in {*live.tables, *live.views, *live.unread} and not item.replaces_rows:
+        if name != item.table:
+            raise _name_taken_error(f"table {name} of {live.name}")
+        error = InvalidInput(
+            f"table {name} of {live.name} exists",
+            hint="restore it beside the live one: --as NEW_NAME",
+            code="restore.exists",
+        )
+        raise error.of_existing_table() if local_name in live.tables else error
+    engine = str(item.entry["tables"][item.table])
+    if engine.lower() in _NO_ROWS:
+        raise InvalidInput(
+            f"table {item.table} is a {engine} table, and the snapshot has no rows of it",
+            hint="restore the tables that hold its rows",
+            code="restore.no_rows",
+        )
+
+
+def _name_taken_error(what: str) -> InvalidInput:
+    return InvalidInput(
+        f"{what} exists, and --as replaces nothing", hint="give --as another name", code="restore.exists"
+    )
+
+
+def local_counterparts(
+    context: EngineContext, server: Server, missing: Collection[str], *, stale: Collection[str]
+) -> dict[User, User]:
+    """Map each `missing` account to a local account with the same user name and another host, if any.
+
+    Such a missing account is not created: it would let the other cluster's password in, and could lock out
+    the local account. `stale` accounts were left by an interrupted run and do not count.
+    """
+    local: dict[str, User] = {}
+    for user, host in read_account_names(context, server):
+        if host and account_name(user, host) not in stale:
+            local.setdefault(user, (user, host))
+    if own_account := server.privileges.account:
+        own_user, _ = own_account
+        local[own_user] = own_account
+    return {
+        (user, host): local[user] for user, host in map(split_account_name, missing) if host and user in local
+    }
+
+
+def rewrite_of(server: Server, manifest: Manifest, item: RestoreItem, twins: Mapping[User, User]) -> Rewrite:
+    """Return the rewrite for a copy's programs and views: new schema name, local definers, events off."""
+    renamed = local_names(server, [item.name]) != [item.names.live]
+    return Rewrite(
+        old=item.name if renamed else "",
+        new=item.names.live,
+        tables=item.entry["tables"],
+        ignore_case=bool(server.lower_case or catalog_of(manifest).get("lower_case_table_names")),
+        switch_off=True,
+        definers=twins,
+    )
+
+
+def copy_notes(
+    manifest: Manifest, items: Sequence[RestoreItem], options: RestoreOptions, twins: Mapping[User, User]
+) -> list[str]:
+    """Return the notes for the plan that say how a copy differs from the original."""
+    if options.table and options.rename:
+        return ["the table comes without its triggers, foreign keys and defaults from sequences"]
+    notes = [
+        f"account {account_name(*theirs)} is not created; {account_name(*ours)} keeps its password, and"
+        " becomes the definer of its programs and views"
+        for theirs, ours in twins.items()
+    ]
+    has_events = any(may_have_events(item.entry) for item in items if not item.table)
+    if options.is_copy and has_events:
+        notes.append("events arrive switched off")
+    if options.rename:
+        old = items[0].name
+        new = items[0].names.live
+        notes.append(f"where a view, a program or a default names {old}, the copy names {new}")
+        notes.append(f"no account is created, and none gets rights on {new}, not even its definers")
+        if keys := [f"{key.key} to {key.target}" for key in crossings_of(manifest, old) if key.target != old]:
+            notes.append(f"foreign keys of the copy refer to other live schemas too: {some_of(keys)}")
+    return notes

@@ -1,0 +1,598 @@
+"""Checks a restore against its server, and makes its plan. Nothing is changed here."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    Manifest,
+    Plan,
+    RestoreOptions,
+    RestoreSource,
+    Reversal,
+    Step,
+    some_of,
+)
+from hasteward_sql.formatting import counted, human
+from hasteward_sql.mysql.collect.accounts import (
+    compare_accounts,
+    may_create_accounts,
+    old_host_notes,
+    split_account_name,
+    untouched_accounts,
+)
+from hasteward_sql.mysql.collect.catalog import NEW_PREFIX, RECORD, Schema, account_name, is_ours
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.history import Survey, may_record, read_survey
+from hasteward_sql.mysql.collect.lock import require_idle
+from hasteward_sql.mysql.collect.marks import kept_name
+from hasteward_sql.mysql.collect.privilege_checks import check_schema_privileges
+from hasteward_sql.mysql.collect.remote_servers import missing_servers
+from hasteward_sql.mysql.collect.tablespaces import missing_tablespaces
+from hasteward_sql.mysql.dump.dump_program import check_ignored
+from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of, may_have_events
+from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User, definers_in
+from hasteward_sql.mysql.restore.load.empty_schema import self_contained, stands_alone
+from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
+from hasteward_sql.mysql.restore.preflight.copies import (
+    check_new_name,
+    copy_notes,
+    local_counterparts,
+    rewrite_of,
+)
+from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
+from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
+from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_restore
+from hasteward_sql.mysql.restore.preflight.replica_filters import ReplicaFilters, read_replica_filters
+from hasteward_sql.mysql.restore.preflight.write_access import check_takes_writes
+from hasteward_sql.mysql.restore.programs.events import EventStates, live_events
+from hasteward_sql.mysql.restore.server.blockers import blocker_notes
+from hasteward_sql.mysql.restore.server.checks import (
+    check_functions,
+    check_movable,
+    check_role,
+    check_server,
+    check_space,
+    check_writable,
+    count_sessions,
+    describe_live,
+    entries_of,
+    local_names,
+)
+from hasteward_sql.mysql.restore.server.cleanup import leftover_steps
+from hasteward_sql.mysql.restore.server.replication_group import check_replicated
+from hasteward_sql.mysql.restore.swap.schemas import SwapNames
+from hasteward_sql.mysql.restore.table.dropped_table import read_attachments
+from hasteward_sql.revived_accounts import revival_note
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreTarget:
+    """A restore that has passed all checks: its plan, and everything that is needed to carry it out."""
+
+    items: tuple[RestoreItem, ...]
+    #: the accounts to create
+    accounts: tuple[str, ...]
+    plan: Plan
+    #: warnings about accounts that lack privileges or cannot be created
+    lacks: tuple[str, ...]
+    survey: Survey
+    #: the remote servers and the tablespaces to create
+    servers: Sequence[str]
+    tablespaces: Sequence[str]
+    #: whether filters keep replicas from following
+    filtered: bool
+    #: the missing or empty schemas that can be set aside if the restore fails
+    clearable: Sequence[SwapNames]
+
+
+class _AccountPlan(NamedTuple):
+    """What a restore does about the accounts of its snapshot."""
+
+    to_create: tuple[str, ...]
+    #: Messages about accounts that lack privileges or cannot be created.
+    warnings: tuple[str, ...]
+    #: The accounts of another cluster, each with the local account that takes its place.
+    twins: dict[User, User]
+
+
+def prepare(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    options: RestoreOptions,
+    *,
+    grouped: bool = False,
+) -> RestoreTarget:
+    """Run all checks of a restore and build its plan, without changing anything.
+
+    `grouped` means that the server is a member of a Galera group.
+    """
+    manifest = source.manifest
+    entries = entries_of(manifest, options)
+    notes = _check_destination(context, server, manifest, entries, options, grouped=grouped)
+    survey = read_survey(context, server)
+    followers = read_replica_filters(context, server, server.peers)
+
+    # Filtered replicas, which may not be visible from here, follow only what is loaded under its own name.
+    in_place = followers.logged or not _can_load_beside(context, server, manifest, entries)
+    items = _build_items(context, server, entries, survey.schemas, options, in_place=in_place)
+    moved = _schemas_in_renames(items)
+    loaded = [item.names.live for item in items if item.names.in_place]
+    notes += followers.check(moved=moved, loaded=loaded, force=options.force)
+    check_writable(item.live for item in items)
+    replaced = _replaced_schemas(items)
+    _check_replaceable(context, server, replaced)
+
+    accounts = _plan_accounts(context, server, source, survey, options)
+    items, rewrite_notes = _with_rewrites(
+        context, server, manifest, items, options=options, accounts=accounts
+    )
+    notes += rewrite_notes
+    if _restores_dropped_table(items, options):
+        item = items[0]
+        table = (item.name, options.table)
+        belongings = read_attachments(context, server, source, table, live=item.live, rewrite=item.rewrite)
+        items = (replace(item, belongings=belongings),)
+        notes += belongings.notes
+
+    notes += check_restore(context, server, source, items, options)
+    notes += accounts.warnings
+    if not options.only_adds:
+        notes += _scope_notes(manifest, survey.schemas, list(entries), options, has_swaps=bool(replaced))
+    notes += copy_notes(manifest, items, options, accounts.twins)
+    notes += blocker_notes(context, server, _locked_schemas(items, options))
+    clearable = [item.names for item in items if _can_set_aside(server, item.names, followers)]
+    notes += _reversal_notes(server, clearable)
+
+    servers = missing_servers(context, server, _needed_remote_servers(manifest, entries, options))
+    tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
+    first_steps = leftover_steps(survey, [item.names.live for item in items])
+    first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
+    plan = _plan(context, cluster, server, source, items=items, options=options)
+    plan = replace(
+        plan, steps=(*first_steps, *plan.steps), notes=(*plan.notes, *notes), after=survey.restores.last
+    )
+    return RestoreTarget(
+        items=items,
+        accounts=accounts.to_create,
+        plan=plan,
+        lacks=accounts.warnings,
+        survey=survey,
+        servers=servers,
+        tablespaces=tablespaces,
+        filtered=bool(followers.blocking(moved)),
+        clearable=clearable,
+    )
+
+
+def _check_destination(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    entries: Mapping[str, SchemaEntry],
+    options: RestoreOptions,
+    *,
+    grouped: bool,
+) -> list[str]:
+    """Raise unless the server suits the snapshot, is writable, is idle and has space. Return plan notes."""
+    check_server(server, manifest, options)
+    check_role(context, server, force=options.force, grouped=grouped)
+    check_takes_writes(context, server)
+    require_idle(context, server)
+    notes = check_space(context, server, entries, options)
+    if grouped:
+        notes += check_replicated(entries, options)
+    return notes
+
+
+def _schemas_in_renames(items: Sequence[RestoreItem]) -> list[str]:
+    """Return all schemas between which the restore moves tables with RENAME TABLE."""
+    schemas = []
+    for item in items:
+        if not item.names.in_place:
+            schemas += [item.names.live, item.names.new, item.names.old]
+    return schemas
+
+
+def _replaced_schemas(items: Sequence[RestoreItem]) -> list[Schema]:
+    """Return the live schemas that have content and are replaced as a whole."""
+    return [item.live for item in items if not (item.names.fresh or item.table)]
+
+
+def _restores_dropped_table(items: Sequence[RestoreItem], options: RestoreOptions) -> bool:
+    """Return whether the restore brings back one missing table under its own name."""
+    return bool(options.table) and not (options.rename or items[0].replaces_rows)
+
+
+def _with_rewrites(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    items: tuple[RestoreItem, ...],
+    *,
+    options: RestoreOptions,
+    accounts: _AccountPlan,
+) -> tuple[tuple[RestoreItem, ...], list[str]]:
+    """Return `items` with the changes that their programs and views need, and notes for the plan.
+
+    A copy must not act as the original. In an ordinary restore, events must get the right status.
+    """
+    if options.is_copy:
+        copies = [replace(item, rewrite=rewrite_of(server, manifest, item, accounts.twins)) for item in items]
+        return tuple(copies), []
+    if server.scratch or options.table:
+        return items, []
+    replaced = _replaced_schemas(items)
+    events = live_events(context, server, replaced)
+    items = tuple(_with_events(manifest, item, events, accounts.twins) for item in items)
+    notes = list(events.notes(server, replaced))
+    if context.via is not None:
+        notes += old_host_notes(accounts.to_create, manifest.namespace, context.run.host)
+    return items, notes
+
+
+def _reversal_notes(server: Server, clearable: Sequence[SwapNames]) -> list[str]:
+    """Return the plan's notes on what a failure sets aside, and on an undo that will not be recorded."""
+    notes = []
+    if clearable:
+        schemas = some_of([names.live for names in clearable])
+        notes.append(f"if the restore fails, all that is in {schemas} by then is set aside and kept")
+    if not may_record(server):
+        notes.append(
+            f"{server.user} has no rights on {RECORD}, so hasteward undo will not know of this restore"
+        )
+    return notes
+
+
+def _needed_remote_servers(
+    manifest: Manifest, entries: Mapping[str, SchemaEntry], options: RestoreOptions
+) -> Sequence[str]:
+    """Return the snapshot's remote servers (CREATE SERVER) that must exist after this restore.
+
+    They are not created without need, because a remote server holds a password of the other cluster.
+    """
+    if options.table:
+        return ()
+    if _creates_only_needed(manifest, options) and all(self_contained(entry) for entry in entries.values()):
+        return ()
+    return catalog_of(manifest).get("servers", ())
+
+
+def _creation_steps(
+    accounts: Sequence[str], servers: Sequence[str], tablespaces: Sequence[str]
+) -> list[Step]:
+    """Return the plan's steps that create the missing accounts, remote servers and tablespaces."""
+    missing = {"accounts": accounts, "remote servers": servers, "tablespaces": tablespaces}
+    return [
+        Step(f"create the {kind} that are missing: {', '.join(names)}", Reversal.REVERSIBLE)
+        for kind, names in missing.items()
+        if names
+    ]
+
+
+def preview(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    options: RestoreOptions,
+    *,
+    schemas: Sequence[str],
+) -> Plan:
+    """Check and plan the restore of a snapshot that a point-in-time recovery has yet to make from `source`.
+
+    This covers the parts of `prepare` that do not depend on the snapshot's content.
+    """
+    check_role(context, server, force=options.force)
+    check_takes_writes(context, server)
+    require_idle(context, server)
+    blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
+    survey = read_survey(context, server)
+    items = _build_items(
+        context, server, dict.fromkeys(schemas, blank), survey.schemas, options, in_place=False
+    )
+    check_schema_privileges(server, TABLE_PRIVILEGES, [item.names.live for item in items])
+    replaced = _replaced_schemas(items)
+    _check_replaceable(context, server, replaced)
+    plan = _plan(context, cluster, server, source, items=items, options=options)
+    notes = [
+        f"the restore will also {step.text}"
+        for step in leftover_steps(survey, [item.names.live for item in items])
+    ]
+    if replaced:
+        work_schemas = []
+        for item in items:
+            work_schemas += [item.names.new, item.names.old]
+        notes += check_swap(context, server, replaced, ours=work_schemas, incoming=(), force=options.force)
+    elif options.table:
+        check_schema_privileges(server, TABLE_PRIVILEGES, [items[0].names.new])
+    notes += blocker_notes(context, server, _locked_schemas(items, options))
+    if _restores_dropped_table(items, options):
+        notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
+    if not options.only_adds and server.sees_accounts:
+        expected = _dropped_accounts(context, server, source.manifest, options.databases)
+        notes.append(revival_note("accounts", options.databases, expected))
+    if not options.table:
+        notes.append("remote servers and tablespaces that were dropped after this moment may come back")
+    return replace(plan, notes=(*plan.notes, *notes), after=survey.restores.last)
+
+
+def _dropped_accounts(
+    context: EngineContext, server: Server, manifest: Manifest, schemas: Sequence[str]
+) -> list[str]:
+    """Return the backup's accounts that the server lacks, limited to users of `schemas` if any are given."""
+    grants = catalog_of(manifest).get("rights", {})
+    missing, _ = compare_accounts(context, server, grants, stale=[])
+    needed = needed_accounts(grants, schemas, ()) if schemas else grants
+    return [name for name in missing if name in needed]
+
+
+def _creates_only_needed(manifest: Manifest, options: RestoreOptions) -> bool:
+    """Return whether to create only the accounts and remote servers that the named schemas need.
+
+    This applies to a copy and to a point-in-time recovery. A recovery goes into the same server, so any other
+    account that is missing was dropped on purpose.
+    """
+    return bool(options.databases) and (options.is_copy or "recovered" in manifest.catalog)
+
+
+def _locked_schemas(items: Sequence[RestoreItem], options: RestoreOptions) -> list[str]:
+    """Return the schemas in which the restore may have to lock live tables."""
+    return [] if options.rename else [item.names.live for item in items if not item.names.fresh]
+
+
+def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:
+    """Raise Refused if the tables, triggers or functions of these live schemas could not be kept for an
+    undo.
+    """
+    check_ignored(server, (schema for schema in replaced if schema.triggers))
+    check_functions(context, server, replaced)
+    check_movable(context, server, replaced)
+
+
+def _with_events(
+    manifest: Manifest, item: RestoreItem, live: EventStates, twins: Mapping[User, User]
+) -> RestoreItem:
+    """Return `item` with a rewrite that sets the status of its events, and replaces definers by `twins`.
+
+    If the snapshot does not record whether an event was enabled, the event gets the status of the live event.
+    """
+    if not (twins or may_have_events(item.entry)):
+        return item
+    recorded = catalog_of(manifest).get("events", {}).get(item.name, {})
+    enabled = {**live.enabled.get(item.names.live, {}), **recorded}
+    return replace(item, rewrite=Rewrite(enabled=enabled, definers=twins))
+
+
+def _can_set_aside(server: Server, names: SwapNames, followers: ReplicaFilters) -> bool:
+    """Return whether a missing or empty schema can be set aside if the restore fails while filling it.
+
+    That takes privileges on the kept schema, and no replication filter may affect the move.
+    """
+    hindered = server.privileges.lacks(TABLE_PRIVILEGES, names.old) or followers.blocking(
+        [names.live, names.old]
+    )
+    return names.fresh and not (server.scratch or hindered)
+
+
+def _can_load_beside(
+    context: EngineContext, server: Server, manifest: Manifest, entries: Mapping[str, SchemaEntry]
+) -> bool:
+    """Return whether missing schemas can be loaded under temporary names and moved, with the same result."""
+    if server.scratch or server.privileges.lacks(TABLE_PRIVILEGES, loading_name(server, context.run.job, 1)):
+        return False
+    return all(
+        entry.get("movable") and stands_alone(manifest, name, entry) for name, entry in entries.items()
+    )
+
+
+def _build_items(
+    context: EngineContext,
+    server: Server,
+    entries: Mapping[str, SchemaEntry],
+    schemas: Mapping[str, Schema],
+    options: RestoreOptions,
+    *,
+    in_place: bool,
+) -> tuple[RestoreItem, ...]:
+    """Return an `RestoreItem` for each schema to restore, with the names to load it under and to keep the old
+    data in.
+
+    `schemas` are the server's schemas. With `in_place`, a missing or empty schema is loaded under its own
+    name. Raise if the name for a copy is taken, or if there is no space to replace a table's rows.
+    """
+    renames_schema = options.rename and not options.table
+    live_names = local_names(server, [options.rename] if renames_schema else entries)
+    job = context.run.job
+    taken = set(schemas)
+    items = []
+    for number, (name, live_name) in enumerate(zip(entries, live_names, strict=True), start=1):
+        live = schemas.get(live_name) or Schema(live_name, "", "")
+        fresh = live.empty and not options.table
+        new = live_name if fresh and in_place else loading_name(server, job, number)
+        old = kept_name(
+            job, options.rename or options.table or live_name, taken, lower_case=bool(server.lower_case)
+        )
+        taken.add(old)
+        names = SwapNames(live_name, new, old, fresh=fresh)
+        items.append(RestoreItem(name, names, entries[name], live, table=options.table))
+    if options.may_replace_table and local_names(server, [options.table])[0] in items[0].live.tables:
+        items = [_as_row_replacement(items[0])]
+        _check_space_for_rows(context, server, items[0], options)
+    if options.only_adds:
+        check_new_name(server, schemas, items[0], options.rename or options.table)
+    return tuple(items)
+
+
+def _as_row_replacement(item: RestoreItem) -> RestoreItem:
+    """Return `item` changed to replace only the rows of its table.
+
+    The live table stays in place, so the snapshot's sequences are not loaded.
+    """
+    tables = {item.table: item.entry["tables"][item.table]}
+    return replace(item, entry={**item.entry, "tables": tables, "sequences": []}, replaces_rows=True)
+
+
+def _check_space_for_rows(
+    context: EngineContext, server: Server, item: RestoreItem, options: RestoreOptions
+) -> None:
+    """Check the disk space for replacing rows: the restored rows are written twice, and the live rows
+    once.
+    """
+    (name,) = local_names(server, [item.table])
+    needed = 2 * item.entry["bytes"] + item.live.sizes[name]
+    check_space(context, server, {item.name: {**item.entry, "bytes": needed}}, options)
+
+
+def _plan_accounts(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    survey: Survey,
+    options: RestoreOptions,
+) -> _AccountPlan:
+    """Decide which accounts of the snapshot to create, and which local accounts take the place of others.
+
+    A restore under a new name creates no accounts, because their grants are on the original schema. Neither
+    does the restore of a table.
+    """
+    if options.only_adds and not options.from_cluster:
+        return _AccountPlan(to_create=(), warnings=(), twins={})
+    catalog = catalog_of(source.manifest)
+    grants = catalog.get("rights") or {name: [] for name in catalog.get("accounts", [])}
+    if not server.sees_accounts:
+        warning = f"{server.user} cannot see accounts, so none is created: {some_of(list(grants))}"
+        would_create = grants and not options.only_adds
+        return _AccountPlan(to_create=(), warnings=(warning,) if would_create else (), twins={})
+    # Accounts that an interrupted restore has created, and nobody has changed since, count as missing.
+    stale: list[str] = []
+    for rows in survey.marks.values():
+        stale += untouched_accounts(context, server, rows)
+    missing, warnings = compare_accounts(context, server, grants, stale=stale)
+    twins = local_counterparts(context, server, missing, stale=stale) if options.from_cluster else {}
+    if options.original_is_gone:  # Only an account with a wildcard host can be locked out by a new account.
+        twins = {theirs: (user, host) for theirs, (user, host) in twins.items() if "%" in str(host)}
+    if options.only_adds:
+        return _AccountPlan(to_create=(), warnings=(), twins=twins)
+    missing = tuple(name for name in missing if split_account_name(name) not in twins)
+    # The oldest manifests have no grants, so they do not show which accounts are needed.
+    if missing and _creates_only_needed(source.manifest, options) and "rights" in catalog:
+        needed = needed_accounts(grants, options.databases, _read_definers(source, options.databases))
+        missing = tuple(name for name in missing if name in needed)
+    if missing and not may_create_accounts(context, server):
+        warning = f"{server.user} cannot create the missing accounts: {some_of(missing)}"
+        return _AccountPlan(to_create=(), warnings=(*warnings, warning), twins=twins)
+    return _AccountPlan(to_create=missing, warnings=warnings, twins=twins)
+
+
+def _read_definers(source: RestoreSource, schemas: Sequence[str]) -> set[str]:
+    """Read the programs and views of `schemas` from the snapshot, and return the names of their definers."""
+    keys = []
+    for name in schemas:
+        keys += [f"programs:{name}", f"views:{name}"]
+    definers: set[User] = set()
+    for _, chunks in source.read(keys):
+        definers |= definers_in(b"".join(map(bytes, chunks)))
+    return {account_name(user, host) for user, host in definers}
+
+
+def loading_name(server: Server, job: str, number: int) -> str:
+    """Return the temporary name under which a run loads its schema `number` beside the live schemas."""
+    return local_names(server, [f"{NEW_PREFIX}{job}_{number}"])[0]
+
+
+def _scope_notes(
+    manifest: Manifest,
+    existing: Mapping[str, Schema],
+    restored: list[str],
+    options: RestoreOptions,
+    *,
+    has_swaps: bool,
+) -> list[str]:
+    """Return the plan's notes on the accounts and schemas that are left alone, and on the swap's downtime."""
+    notes = []
+    if options.is_copy and options.databases:
+        notes.append(
+            "of the other cluster's accounts, only definers and those with rights on these schemas come"
+        )
+    notes.append("accounts that exist keep their passwords and grants")
+    skipped = [name for name in catalog_of(manifest)["schemas"] if name not in restored]
+    if skipped:
+        notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
+    others = [name for name in existing if name not in catalog_of(manifest)["schemas"] and not is_ours(name)]
+    if others:
+        notes.append(f"not in the snapshot, left as they are: {', '.join(others)}")
+    if has_swaps:
+        notes.append("in the swap, views, routines and tables with triggers are missing for a moment")
+    return notes
+
+
+def _plan(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    *,
+    items: tuple[RestoreItem, ...],
+    options: RestoreOptions,
+) -> Plan:
+    """Return the plan that loads `items` and makes them live, with the live data that it replaces."""
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.dated} into {cluster}"
+    if server.address:
+        title += f" in {server.where}"
+    session_counts: Counter[str] = Counter()
+    if any(not item.names.fresh for item in items):
+        session_counts = count_sessions(context, server)
+    steps = [_load_step(item, options) for item in items]
+    gives_up = []
+    for item in items:
+        names = item.names
+        if item.replaces_rows:
+            replacing = plan_restore(context, server, item, keep_old=options.keep_old)
+            return replace(replacing, title=title, steps=(*steps, *replacing.steps))
+        steps += _move_steps(item, options)
+        if names.fresh or item.table:
+            continue
+        steps.append(Step(f"swap the tables of {names.live} in one RENAME", Reversal.REVERSIBLE))
+        users = counted(session_counts[names.live], "session")
+        fate = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
+        gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {fate})")
+    if gives_up and not options.keep_old:
+        steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
+    return Plan(title, tuple(steps), tuple(gives_up))
+
+
+def _load_step(item: RestoreItem, options: RestoreOptions) -> Step:
+    """Return the plan's step that says what is loaded for `item`, how large it is, and where it goes."""
+    size = human(int(item.entry.get("bytes") or 0))
+    if not item.names.in_place:
+        where = "beside the live schemas"
+    elif options.rename:
+        where = f"as {item.names.live}"
+    else:
+        where = "under its own name"
+    what = f"table {item.table} of {item.name}" if item.table else item.name
+    return Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE)
+
+
+def _move_steps(item: RestoreItem, options: RestoreOptions) -> list[Step]:
+    """Return the plan's steps that make a loaded table or schema live, if it replaces nothing."""
+    names = item.names
+    steps = []
+    if item.belongings:
+        move = f"move it into {names.live}, with its foreign keys, triggers and missing sequences"
+        steps.append(Step(move, Reversal.REVERSIBLE))
+        steps += [Step(grant, Reversal.FORWARD_ONLY) for grant in item.belongings.grants]
+    elif item.table:
+        steps.append(Step(f"move it into {names.live} as {options.rename}", Reversal.REVERSIBLE))
+    if names.fresh and not names.in_place:
+        steps.append(Step(f"make {item.name} live as {names.live}", Reversal.REVERSIBLE))
+    return steps

@@ -1,0 +1,1 @@
+"""Creates stored programs and views, which cannot be renamed into another schema."""

@@ -1,0 +1,359 @@
+"""Creates stored programs and views in the live schema. Unlike tables, they cannot be renamed into it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from itertools import groupby
+from operator import itemgetter
+
+from hasteward import EngineContext, RunFailed, SkippedObject, Warned
+from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
+from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.views import (
+    OUR_DROP,
+    invalid_views_in,
+    view_at,
+    view_names_in,
+    view_statements_in,
+    with_drop_view,
+)
+from hasteward_sql.mysql.dump.definitions import (
+    Title,
+    made_by_others,
+    orphaned_triggers,
+    replacing_triggers,
+    without,
+)
+from hasteward_sql.mysql.dump.section_writer import NO_PROGRAMS, NO_VIEWS, schema_options_sql
+from hasteward_sql.mysql.facts.charsets import CODECS, in_own_charsets
+from hasteward_sql.mysql.facts.compatibility import strip_sandbox, unwrapped
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
+from hasteward_sql.mysql.facts.quoting import account, identifier, qualified, script, use
+from hasteward_sql.mysql.facts.rejections import object_failed, rejection_in
+from hasteward_sql.mysql.facts.scanner import UnitKind, scan
+from hasteward_sql.mysql.restore.programs.events import live_definitions
+from hasteward_sql.mysql.restore.programs.invalid_views import create_invalid_views
+
+#: no such table, column, schema or routine; invalid view; missing definer
+_MISSING_OBJECT = (
+    "ERROR 1146",
+    "ERROR 1054",
+    "ERROR 1049",
+    "ERROR 1305",
+    "ERROR 1356",
+    "ERROR 1449",
+    "ERROR 4091",
+)
+#: a server keeps a trigger whose column was dropped, and refuses to create it
+_NO_COLUMN = re.compile(r"ERROR 1054 \(\w+\) at line (\d+): (Unknown column .* in '(?:OLD|NEW)')")
+#: the statement that creates each view, by schema and name
+_ViewStatements = dict[tuple[str, str], bytes]
+
+
+def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
+    """Return statements that fail unless the user may name each definer of these programs and views.
+
+    A user may be allowed to drop an object, but not to recreate it for its definer. The statements create
+    and drop a view in the schema `scratch`.
+    """
+    view = qualified(scratch, "hasteward_definer")
+    # a view that is only a comment is not created
+    valid = b"".join(unit.data for unit in scan([programs, views]) if unit.kind is not UnitKind.COMMENT)
+    definers = sorted(account(*definer) for definer in definers_in(valid))
+    statements = []
+    for definer in definers:
+        statements.append(f"CREATE DEFINER={definer} VIEW {view} AS SELECT 1")
+        statements.append(f"DROP VIEW {view}")
+    return statements
+
+
+def _with_allowed_definers(server: Server, text: bytes) -> bytes:
+    """Return programs or views with the user as their definer, unless the user may name other definers.
+
+    `check_definers` has already asked for consent to this change.
+    """
+    return text if server.sets_definers else _with_user_as_definer(server, text)
+
+
+def _with_user_as_definer(server: Server, text: bytes) -> bytes:
+    """Return programs or views with the connected user as their definer, if its account is known."""
+    own_account = server.privileges.account
+    if not own_account:
+        return text
+    rewrite = Rewrite(definers=dict.fromkeys(definers_in(text), own_account))
+    return rewrite.apply(text).text
+
+
+def loadable(server: Server, programs: bytes) -> bytes:
+    """Return dumped programs as plain statements, with definers and encodings that this user can load."""
+    stored = _with_allowed_definers(server, unwrapped(strip_sandbox(programs)))
+    return in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL)
+
+
+def _clear_sql(schema: Schema, spared: Collection[Title]) -> list[str]:
+    """Return the statements that drop the views, routines and events of a schema, except the `spared`."""
+    drops = []
+    package_drops = []
+    for kind, name in sorted(schema.unmovable):
+        if (kind.lower(), name) in spared:
+            continue
+        drop = f"DROP {kind} IF EXISTS {OUR_DROP} {qualified(schema.name, name)}"
+        if kind == "PACKAGE":
+            package_drops.append(drop)
+        elif not kind.startswith("PACKAGE"):  # DROP PACKAGE drops the package body too
+            drops.append(drop)
+    if package_drops:
+        drops += ["SET sql_mode = ORACLE", *package_drops, "SET sql_mode = ''"]
+    return drops
+
+
+def alter_like_sql(live: Schema, like: Schema) -> list[str]:
+    """Return the statement that gives `live` the character set and comment of `like`, if they differ."""
+    options = schema_options_sql(like, was=live)
+    same = options == schema_options_sql(live, was=like)
+    return [] if same else [f"ALTER DATABASE {identifier(live.name)} {options}"]
+
+
+def spare_changed_objects(
+    context: EngineContext,
+    server: Server,
+    live: Schema,
+    marks: Mapping[str, bytes],
+    other: Mapping[str, bytes],
+    *,
+    altered: bool,
+) -> tuple[dict[str, bytes], set[Title]]:
+    """Keep a swap from overwriting programs and views that somebody has created in `live` since it began.
+
+    Return the programs and views of `marks` without those objects, and the objects' titles; both are for
+    `activate`. `other` has the marker rows of the swap's other side. With `altered`, an object whose
+    definition has changed is spared too.
+    """
+    parts = ("programs", "views")
+    recorded = [marks.get(part, b"") for part in parts]
+    recorded += [other.get(part, b"") for part in parts]
+    spared = made_by_others(live_definitions(context, server, live), recorded, altered=altered)
+    if spared:
+        names = ", ".join(f"{kind} {name}" for kind, name in sorted(spared))
+        text = f"made or changed in {live.name} since its swap began, and left as they are: {names}"
+        context.reporter.emit(Warned("restore.spared", text))
+    skipped = spared | {("view", name) for name in live.tables}
+    return {part: without(marks.get(part, b""), skipped) for part in parts}, spared
+
+
+def _keeping_live_triggers(server: Server, programs: bytes, live: Schema) -> bytes:
+    """Return `programs` in a form that can be loaded although `live` already has some of their triggers.
+
+    Existing triggers are never dropped, because a write could bypass them meanwhile. In MySQL they are left
+    as they are. MariaDB has reworded them when it renamed the tables, so there they are replaced.
+    """
+    if server.flavour is Flavour.MYSQL:
+        return loadable(server, without(programs, {("trigger", name) for name in live.triggers}))
+    return replacing_triggers(loadable(server, programs)) if live.triggers else loadable(server, programs)
+
+
+def activate(
+    context: EngineContext,
+    server: Server,
+    schema: str,
+    marks: Mapping[str, bytes],
+    *,
+    like: str = "",
+    spared: Collection[Title] = (),
+    new: bool = False,
+) -> bool:
+    """Replace the stored programs and views of `schema` with the definitions in `marks`. Safe to repeat.
+
+    The `spared` objects are left alone, as is every existing object of a `new` schema. The schema gets the
+    character set and comment of the schema `like`.
+
+    Return False if a view refers to something that does not exist yet, perhaps in a schema that is restored
+    later, or is rejected and may be skipped. The schema is then left without views, for `complete_views`.
+    """
+    programs = unwrapped(strip_sandbox(marks.get("programs", NO_PROGRAMS)))
+    views = _with_allowed_definers(server, strip_sandbox(marks.get("views", NO_VIEWS)))
+    nothing_to_create = programs == NO_PROGRAMS and views == NO_VIEWS
+    schemas = {} if new and nothing_to_create else read_schemas(context, server, schema, like)
+    live = schemas.get(schema, Schema(schema, "", ""))
+    if new:
+        spared = _titles_of(live)
+        programs = without(programs, spared)
+        views = without(views, spared)
+    programs = _without_orphaned_triggers(context, server, live, programs)
+    alter = alter_like_sql(live, schemas[like]) if like in schemas else []
+    clear = script(_clear_sql(live, spared) + alter)
+    if nothing_to_create and not clear:
+        return True
+    before_views = [clear, _keeping_live_triggers(server, programs, live), b"\n"]
+    try:
+        server.load(context, [*before_views, views], what=f"programs and views of {schema}", schema=schema)
+    except RunFailed as error:
+        remaining = _without_stale_trigger(context, schema, programs, error, lines_before=clear.count(b"\n"))
+        if remaining:
+            return activate(
+                context, server, schema, {"programs": remaining, "views": views}, like=like, spared=spared
+            )
+        if not view_names_in(views) or not _is_missing_object(error):
+            _tolerate_rejected_view(
+                server, schema, views, error, lines_before=b"".join(before_views).count(b"\n")
+            )
+    else:
+        create_invalid_views(context, server, schema, invalid_views_in(views))
+        return True
+    activate(context, server, schema, {"programs": programs}, spared=spared)
+    return False
+
+
+def _titles_of(schema: Schema) -> set[Title]:
+    """Return kind and name of each view, routine, event and trigger of a schema."""
+    triggers = {("trigger", name) for name in schema.triggers}
+    return triggers | {(kind.lower(), name) for kind, name in schema.unmovable}
+
+
+def _without_orphaned_triggers(
+    context: EngineContext, server: Server, live: Schema, programs: bytes
+) -> bytes:
+    """Return `programs` without the triggers whose tables are not in `live`, and warn about them.
+
+    Somebody may have dropped a table meanwhile, or taken it out of a kept schema.
+    """
+    orphans = orphaned_triggers(loadable(server, programs), [*live.tables, *live.unread])
+    if not orphans:
+        return programs
+    text = f"triggers of {live.name} are not created, because their tables are gone: {', '.join(orphans)}"
+    context.reporter.emit(Warned("restore.trigger", text))
+    return without(programs, {("trigger", name) for name in orphans})
+
+
+def _tolerate_rejected_view(
+    server: Server, schema: str, views: bytes, error: RunFailed, *, lines_before: int
+) -> None:
+    """Raise unless `error` is the rejection of a view and the restore may skip objects.
+
+    In that case `complete_views` later tries each missing view alone. The failed script had `lines_before`
+    lines ahead of `views`.
+    """
+    rejection = rejection_in(error)
+    if rejection is None:
+        raise error
+    view = view_at(views, rejection.line - lines_before)
+    if not view:
+        raise error
+    if not server.omissions.allowed:
+        raise object_failed(schema, "view", view, rejection.reason) from error
+    server.omissions.lists_all_views = True
+
+
+def _is_missing_object(error: RunFailed) -> bool:
+    """Return whether a statement failed because a table, column, routine or definer is missing."""
+    return any(number in error.message for number in _MISSING_OBJECT)
+
+
+def _without_stale_trigger(
+    context: EngineContext, schema: str, programs: bytes, error: RunFailed, *, lines_before: int
+) -> bytes:
+    """If `error` is about a trigger whose column is gone, warn and return `programs` without that trigger.
+
+    Return b"" for any other error. The failed script had `lines_before` lines ahead of `programs`.
+    """
+    failure = _NO_COLUMN.search(error.message)
+    if failure is None:
+        return b""
+    failed_line, reason = failure.groups()
+    units = [unit.data for unit in scan([programs])]
+    line = lines_before
+    for index, data in enumerate(units):
+        line += data.count(b"\n")
+        if line >= int(failed_line) and data.startswith((b"CREATE", b"/*!50003 CREATE")):
+            statement = " ".join(data.decode(errors="replace").split())
+            text = f"a trigger of {schema} cannot be created again ({reason}): {statement}"
+            context.reporter.emit(Warned("restore.trigger", text))
+            return b"".join(units[:index] + units[index + 1 :])
+    return b""
+
+
+def complete_views(context: EngineContext, server: Server, pending: Mapping[str, bytes]) -> None:
+    """Create the views that `activate` has left out, and report any that fail. `pending` has them by schema.
+
+    No view can be built on a view whose definer is missing or has no privileges yet. So all views are first
+    created with the user as their definer, and get their real definers in the reverse order.
+    """
+    if not pending:
+        return
+    pending = {
+        schema: _with_allowed_definers(server, strip_sandbox(views)) for schema, views in pending.items()
+    }
+    statements: _ViewStatements = {}
+    for schema, views in pending.items():
+        statements |= {(schema, name): sql for name, sql in view_statements_in(views).items()}
+    schemas, created = _create_in_rounds(context, server, pending, statements)
+    in_order_of_creation = created | statements
+    if _restore_definers(context, server, in_order_of_creation):
+        schemas = read_schemas(context, server)
+    for schema, views in pending.items():
+        create_invalid_views(context, server, schema, invalid_views_in(views))
+        missing = [name for name in view_names_in(views) if name not in schemas[schema].views]
+        if server.omissions.lists_all_views:
+            for name in missing:
+                _create_or_skip(context, server, schema, name, statements[schema, name])
+        elif missing:
+            text = f"views of {schema} refer to missing objects and were not created: {', '.join(missing)}"
+            context.reporter.emit(Warned("restore.views", text))
+
+
+def _create_in_rounds(
+    context: EngineContext, server: Server, pending: Mapping[str, bytes], statements: _ViewStatements
+) -> tuple[dict[str, Schema], _ViewStatements]:
+    """Load the `pending` views of each schema until a round adds none, because views may need each other.
+
+    Return the server's schemas afterwards, and the `statements` of the created views in order of creation.
+    """
+    created: _ViewStatements = {}
+    previous_count = -1
+    while True:
+        for schema, views in pending.items():
+            server.load(
+                context,
+                [_with_user_as_definer(server, views)],
+                what=f"views of {schema}",
+                schema=schema,
+                force=True,
+            )
+        schemas = read_schemas(context, server)
+        for (schema, name), sql in statements.items():
+            if name in schemas[schema].views:
+                created[schema, name] = sql
+        count = sum(len(schemas[schema].views) for schema in pending)
+        if count <= previous_count:
+            return schemas, created
+        previous_count = count
+
+
+def _restore_definers(context: EngineContext, server: Server, statements: _ViewStatements) -> bool:
+    """Recreate the views whose real definer is not the user, last first. Return whether there were any."""
+    of_others = [
+        (schema, sql)
+        for (schema, _), sql in reversed(statements.items())
+        if _with_user_as_definer(server, sql) != sql
+    ]
+    for schema, group in groupby(of_others, itemgetter(0)):
+        replacements = [with_drop_view(sql) for _, sql in group]
+        server.load(
+            context, replacements, what=f"definers of the views of {schema}", schema=schema, force=True
+        )
+    return bool(of_others)
+
+
+def _create_or_skip(context: EngineContext, server: Server, schema: str, view: str, sql: bytes) -> None:
+    """Create a single view. If the server rejects it, record it as skipped, with the server's reason."""
+    try:
+        server.load(context, [sql], what=f"view {schema}.{view}", schema=schema, short=True)
+    except RunFailed as error:
+        rejection = rejection_in(error)
+        if rejection is None and not _is_missing_object(error):
+            raise
+        reason = rejection.reason if rejection else error.message[error.message.find("ERROR ") :]
+        *_, create = scan([sql])
+        text = create.data.decode(CODECS.get(create.dialect.charset, "utf-8"), "replace").strip()
+        server.omissions.skip(SkippedObject(schema, "view", view, reason, f"{use(schema)}; {text}"))

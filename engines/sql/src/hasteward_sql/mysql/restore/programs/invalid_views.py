@@ -1,0 +1,88 @@
+"""Creates views whose tables were dropped. A server keeps such a view but refuses to create one.
+
+So placeholder tables are created with the tables and columns that the server reports missing, one error at a
+time; then the view is created and the placeholders are dropped. Their comment identifies them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from hasteward import EngineContext, RunFailed, Warned
+from hasteward_sql.mysql.collect.catalog import PLACEHOLDER
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.facts.quoting import identifier, qualified, use
+
+_NO_TABLE = re.compile(r"ERROR 1146 .*?Table '([^'.]+)\.(.+?)' doesn't exist")
+_NO_COLUMN = re.compile(r"ERROR 1054 .*?Unknown column '(?:[^']*\.)?([^'.]+)' in ")
+_EXISTS = "ERROR 1050"
+#: errors to answer with a placeholder before giving up
+_TRIES = 60
+
+
+def create_invalid_views(
+    context: EngineContext, server: Server, schema: str, invalid: Mapping[str, str]
+) -> None:
+    """Create views that refer to missing tables, by creating placeholder tables and dropping them again.
+
+    `invalid` maps each view to its CREATE statement. A view that still fails causes a warning.
+    """
+    for name, create in invalid.items():
+        placeholders: dict[tuple[str, str], set[str]] = {}
+        reason = ""
+        try:
+            for _ in range(_TRIES):
+                reason = _try_create(context, server, schema, create)
+                if not reason or not _add_placeholder(context, server, placeholders, reason):
+                    break
+        finally:
+            drops = [f"DROP TABLE IF EXISTS {qualified(*table)}" for table in placeholders]
+            if drops:
+                server.run(context, *drops, what=f"dropping the placeholders for view {name}")
+        if reason:
+            text = f"view {name} of {schema} refers to missing objects and was not created: {reason}"
+            context.reporter.emit(Warned("restore.views", text))
+
+
+def _try_create(context: EngineContext, server: Server, schema: str, create: str) -> str:
+    """Try to create or replace a view. Return the server's error, or "" on success."""
+    statement = create.replace("CREATE ", "CREATE OR REPLACE ", 1)
+    try:
+        server.run(context, use(schema), statement, what="a view")
+    except RunFailed as error:
+        return error.message[max(0, error.message.find("ERROR ")) :]
+    return ""
+
+
+def _add_placeholder(
+    context: EngineContext, server: Server, placeholders: dict[tuple[str, str], set[str]], reason: str
+) -> bool:
+    """Create the table or column that the error `reason` reports missing. Return whether a retry may help.
+
+    `placeholders` has the tables created so far with their columns, and is updated. A missing column is added
+    to every placeholder.
+    """
+    if missing := _NO_TABLE.search(reason):
+        table = (missing[1], missing[2])
+        if table in placeholders:
+            return False
+        columns = f"({identifier(PLACEHOLDER[:9])} INT) COMMENT = '{PLACEHOLDER}'"
+        statements = [use(table[0]), f"CREATE TABLE {qualified(*table)} {columns}"]
+        placeholders[table] = set()
+    elif missing := _NO_COLUMN.search(reason):
+        lacking = [table for table, columns in placeholders.items() if missing[1] not in columns]
+        statements = []
+        for table in lacking:
+            statements += [use(table[0]), f"ALTER TABLE {qualified(*table)} ADD {identifier(missing[1])} INT"]
+            placeholders[table].add(missing[1])
+    else:
+        return False
+    try:
+        if statements:
+            server.run(context, *statements, what="creating placeholders for a view")
+    except RunFailed as error:
+        if _EXISTS in error.message:  # somebody has just created the real table, which must not be dropped
+            placeholders.popitem()
+        return False
+    return bool(statements)

@@ -1,0 +1,79 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Grants on single routines. The server drops them with the routine, even if it is created again.
+
+They are recorded and granted again when a schema is replaced and when that is undone.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+from hasteward import EngineContext, RunFailed, Warned
+from hasteward_sql.mysql.collect.catalog import Schema
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.quoting import account, qualified, text_literal
+
+#: row of the marker table that lists the grants as statements
+ROUTINE_GRANTS = "rights"
+_GRANTABLE = "Grant"
+#: the restored schema has no such routine
+_NO_ROUTINE = "ERROR 1305"
+
+
+def read_routine_grants(context: EngineContext, server: Server, schema: Schema) -> bytes:
+    """Return the grants on single routines of `schema` as a JSON list of statements, for the marker table.
+
+    The server drops these grants with the routine, so a swap has to grant them again.
+    """
+    if not schema.routines or not server.sees_accounts:
+        return b"[]"
+    columns = ("User", "Host", "Routine_type", "Routine_name", "Proc_priv")
+    rows = server.rows(
+        context,
+        f"SELECT {', '.join(map(as_hex, columns))} FROM mysql.procs_priv"
+        f" WHERE Db = {text_literal(schema.name)}",
+    )
+    statements = []
+    for user, host, kind, name, proc_priv in rows:
+        privileges = _privilege_list(str(proc_priv))
+        routine = qualified(schema.name, str(name))
+        grantee = account(str(user), _grantee_host(server, host))
+        option = " WITH GRANT OPTION" if _GRANTABLE in str(proc_priv) else ""
+        statements.append(f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}")
+    return json.dumps(statements).encode()
+
+
+def _grantee_host(server: Server, host: str | None) -> str | None:
+    """Return the host of a grantee for `account`. In MariaDB, an empty host means a role, which has none."""
+    if host:
+        return host
+    return None if server.flavour is Flavour.MARIADB else ""
+
+
+def _privilege_list(proc_priv: str) -> str:
+    """Turn a Proc_priv value such as ``Execute,Alter Routine,Grant`` into ``EXECUTE, ALTER ROUTINE``."""
+    privileges = [name.upper() for name in proc_priv.split(",") if name != _GRANTABLE]
+    return ", ".join(privileges) or "USAGE"
+
+
+def restore_routine_grants(context: EngineContext, server: Server, *marks: Mapping[str, bytes]) -> None:
+    """Run the grants on routines that the marker rows list, after a swap has recreated the routines.
+
+    A grant on a routine that no longer exists is skipped. Any other failure is a warning.
+    """
+    statements: list[str] = []
+    for rows in marks:
+        statements += json.loads(rows.get(ROUTINE_GRANTS, b"[]"))
+    if not statements:
+        return
+    try:
+        server.run(context, *statements, what="the rights on routines")
+    except RunFailed:
+        for statement in statements:
+            try:
+                server.run(context, statement, what="a right on a routine")
+            except RunFailed as error:
+                if _NO_ROUTINE not in error.message:
+                    text = f"a grant on a routine could not be restored: {statement} ({error.message})"
+                    context.reporter.emit(Warned("restore.account", text))

@@ -1,0 +1,325 @@
+"""Checks before a restore. Each refusal names its evidence and the next command; nothing is changed."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from difflib import get_close_matches
+
+from hasteward import (
+    EngineContext,
+    InvalidInput,
+    Manifest,
+    Refused,
+    RestoreOptions,
+    RunFailed,
+    capture,
+    some_of,
+)
+from hasteward_sql.formatting import counted, human, unseen_space
+from hasteward_sql.mysql.collect.catalog import RECORD, Schema
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
+from hasteward_sql.mysql.facts.quoting import batches, identifier, qualified
+
+_EXPORT = "hasteward export writes the snapshot to a file, for loading by hand"
+_SPACE_FACTOR = 1.3
+#: MySQL has SHOW REPLICA STATUS since this version
+_REPLICA_STATUS_SINCE = (8, 0, 22)
+_DATA_DIRECTORY = re.compile(r" DATA DIRECTORY ?= ?'")
+
+
+def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
+    """Return the snapshot's schemas that `databases` names, or all if it is empty.
+
+    Raise if the snapshot lacks such a schema or any of its sections.
+    """
+    # an earlier version takes the record of restores for a schema of a user
+    available = [name for name in catalog_of(manifest).get("schemas", {}) if name != RECORD]
+    unknown = [name for name in databases if name not in available]
+    if unknown:
+        raise InvalidInput(
+            f"the snapshot has no schema {', '.join(unknown)}",
+            hint=f"name one that it has: {', '.join(available) or 'none'}",
+            code="restore.no_such_database",
+        )
+    wanted = [name for name in available if not databases or name in databases]
+    if not wanted:
+        raise InvalidInput("the snapshot has no schema of a user", code="restore.nothing")
+    for name in wanted:
+        if any(manifest.section(f"{kind}:{name}") is None for kind in ("tables", "programs", "views")):
+            raise Refused(
+                f"the manifest lacks a section of {name}",
+                hint="choose another snapshot: hasteward get backups",
+                code="restore.no_section",
+            )
+    return wanted
+
+
+def check_table(manifest: Manifest, schema: str, table: str) -> None:
+    """Raise InvalidInput, suggesting similar names, if the snapshot lacks this table."""
+    tables = list(catalog_of(manifest)["schemas"][schema]["tables"])
+    if table not in tables:
+        raise InvalidInput(
+            f"the snapshot has no table {table} in schema {schema}",
+            hint=f"name one that it has: {some_of(get_close_matches(table, tables) or tables) or 'none'}",
+            code="restore.no_such_table",
+        )
+
+
+def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, SchemaEntry]:
+    """Return the manifest's entries for the schemas to restore.
+
+    With --table, the entry is reduced to that table and the sequences that it may use.
+    """
+    entries = {
+        name: catalog_of(manifest)["schemas"][name] for name in check_source(manifest, options.databases)
+    }
+    table = options.table
+    if not table:
+        return entries
+    ((schema, entry),) = entries.items()
+    check_table(manifest, schema, table)
+    # only the largest tables have a size, and none in old manifests
+    sizes = entry.get("sizes") or {"": entry.get("bytes") or 0}
+    # which sequences a dropped table uses is known only when it is loaded
+    sequences = [] if options.rename else entry.get("sequences", [])
+    narrowed: SchemaEntry = {
+        **entry,
+        "tables": {name: entry["tables"][name] for name in (table, *sequences)},
+        "bytes": sizes.get(table, min(sizes.values())),
+        "sequences": sequences,
+        "counts": None,
+        "without_rows": [name for name in entry.get("without_rows", ()) if name == table],
+        "rounded": [name for name in entry.get("rounded", ()) if name.startswith(f"{table}.")],
+    }
+    return {schema: narrowed}
+
+
+def flavour_of(manifest: Manifest) -> Flavour:
+    """Return whether the snapshot was taken from MySQL or from MariaDB."""
+    return Flavour(catalog_of(manifest).get("flavour", Flavour.MYSQL))
+
+
+def check_server(server: Server, manifest: Manifest, options: RestoreOptions) -> None:
+    """Raise Refused if the snapshot is of the other product or of a newer version, unless forced."""
+    flavour = flavour_of(manifest)
+    if flavour is not server.flavour:
+        if options.explicit_force:
+            return
+        raise Refused(
+            f"the snapshot is of {flavour}, and the server in {server.where} is {server.flavour}",
+            hint="--force converts the definitions, and its plan names what does not carry over",
+            code="restore.flavour",
+        ).forcible()
+    major_minor = manifest.server_version.split("-")[0].split(".")[:2]
+    snapshot_release = tuple(int(number) for number in major_minor if number.isdigit())
+    if server.release[:2] < snapshot_release and not options.force:
+        raise Refused(
+            f"the snapshot is of version {manifest.server_version}, and the server has {server.version}",
+            hint="restore into the same or a newer version; --force tries it anyway",
+            code="restore.version",
+        )
+
+
+def local_names(server: Server, names: Iterable[str]) -> list[str]:
+    """Return names of schemas or tables as this server stores them, which may be in lower case.
+
+    Raise Refused if two names would then be the same.
+    """
+    original = list(names)
+    if not server.lower_case:
+        return original
+    lowered = [name.lower() for name in original]
+    colliding = sorted({name for name in original if lowered.count(name.lower()) > 1})
+    if colliding:
+        raise Refused(
+            f"this server ignores the case of names (lower_case_table_names"
+            f" {server.lower_case}), and the snapshot has {', '.join(colliding)}",
+            hint=f"restore into a server with lower_case_table_names=0, or: {_EXPORT}",
+            code="restore.lower_case",
+        )
+    return lowered
+
+
+def check_primary(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
+    """Raise Refused if the server is read-only or a replica, unless `force` is set.
+
+    A Galera member is refused too, unless `grouped` says that the caller checks the other members.
+    """
+    settings = read_global_variables(context, server, "read_only", "wsrep_on")
+    if settings.get("wsrep_on") == "ON" and not grouped:
+        raise Refused(
+            "this server is part of a Galera cluster, and the other members have to be checked too",
+            hint="restore the cluster, with the engine galera",
+            code="restore.galera",
+        )
+    if settings.get("read_only", "OFF") not in {"OFF", "0"} and not force:
+        raise Refused(
+            "the server is read-only (read_only), so it is probably a replica",
+            hint="restore into its primary; --force if this is the server you mean",
+            code="restore.read_only",
+        )
+    if force:
+        return
+    if sources := _replication_sources(context, server):
+        raise Refused(
+            f"the server replicates from {sources}, so the restored data would exist on this replica only",
+            hint="restore into its source; --force if this is the server you mean",
+            code="restore.replica",
+        )
+
+
+def check_role(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
+    """Raise Refused if the server is not a writable primary, or prepared XA transactions may hold tables."""
+    check_primary(context, server, force=force, grouped=grouped)
+    if server.flavour is Flavour.MYSQL and server.privileges.lacks(["XA_RECOVER_ADMIN"]):
+        return  # a prepared transaction that the user cannot list makes the swap time out
+    if prepared := server.lines(context, "XA RECOVER"):
+        raise Refused(
+            f"{counted(len(prepared), 'prepared transaction')} (XA RECOVER) would hold the tables",
+            hint="commit or roll them back first",
+            code="restore.prepared",
+        )
+
+
+def check_writable(schemas: Iterable[Schema]) -> None:
+    """Refuse read-only schemas (MySQL): no user can change them."""
+    if read_only := [schema.name for schema in schemas if schema.read_only]:
+        fix = "; ".join(f"ALTER SCHEMA {identifier(name)} READ ONLY = 0" for name in read_only)
+        raise Refused(
+            f"these schemas are read-only: {', '.join(read_only)}",
+            hint=f"as a user with the ALTER privilege: {fix}",
+            code="restore.read_only_schema",
+        )
+
+
+def check_functions(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> None:
+    """Refuse to replace functions that the server would not create again: the swap could not be reverted."""
+    names = [schema.name for schema in schemas if any(kind == "FUNCTION" for kind, _ in schema.routines)]
+    if not names:
+        return
+    rows = server.rows(
+        context,
+        f"SELECT {as_hex('ROUTINE_SCHEMA')}, {as_hex('ROUTINE_NAME')} FROM information_schema.ROUTINES"  # noqa: S608 - words of ours
+        " WHERE @@log_bin AND NOT @@log_bin_trust_function_creators AND ROUTINE_TYPE = 'FUNCTION'"
+        " AND IS_DETERMINISTIC = 'NO' AND SQL_DATA_ACCESS IN ('CONTAINS SQL', 'MODIFIES SQL DATA')",
+    )
+    if undeclared := [f"{schema}.{name}" for schema, name in rows if schema in names]:
+        raise Refused(
+            "the server has a binary log and would not create these functions again, which are not declared"
+            f" DETERMINISTIC, NO SQL or READS SQL DATA: {', '.join(undeclared)}",
+            hint="SET GLOBAL log_bin_trust_function_creators = 1   (in the server; then run this again)",
+            code="restore.functions",
+        )
+
+
+def check_movable(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> None:
+    """Refuse to swap MariaDB tables that have a DATA DIRECTORY.
+
+    MariaDB renames them into another schema without their files, and does not find the files after a restart.
+    """
+    if server.flavour is not Flavour.MARIADB:
+        return
+    queries = []
+    for schema in schemas:
+        queries += [f"SHOW CREATE TABLE {qualified(schema.name, name)}" for name in schema.placed]
+    tables = []
+    for batch in batches(queries):
+        tables += server.table(context, "; ".join(batch))
+    if unmovable := [name for name, create in tables if _DATA_DIRECTORY.search(create)]:
+        raise Refused(
+            f"MariaDB cannot move tables with a DATA DIRECTORY between schemas: {', '.join(unmovable)}",
+            hint="back up, DROP DATABASE, then restore with --snapshot: a missing schema is loaded in place",
+            code="restore.data_directory",
+        )
+
+
+def _replication_sources(context: EngineContext, server: Server) -> str:
+    """Return the hosts that the server replicates from, as text; "" if there are none or they are hidden.
+
+    Checking read_only is not enough, because a replica need not be read-only.
+    """
+    query = "SHOW ALL SLAVES STATUS"
+    if server.flavour is Flavour.MYSQL:
+        query = "SHOW REPLICA STATUS" if server.release >= _REPLICA_STATUS_SINCE else "SHOW SLAVE STATUS"
+    try:
+        rows = server.table(context, query)
+    except RunFailed:  # without the privilege to see it, the restore still goes on
+        return ""
+    # column 0 is the state of the connection, 1 the host; MariaDB has two more before them
+    host_column = 3 if server.flavour is Flavour.MARIADB else 1
+    return ", ".join(
+        sorted({row[host_column] for row in rows if len(row) > host_column and row[host_column]})
+    )
+
+
+def read_global_variables(context: EngineContext, server: Server, *names: str) -> dict[str, str]:
+    """Return the values of these global variables, leaving out any that the server does not have."""
+    listed = ", ".join(f"'{name}'" for name in names)
+    answer = server.plain(context, f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({listed})")
+    return dict(line.split("\t", 1) for line in answer.split("\n") if "\t" in line)
+
+
+def check_space(
+    context: EngineContext, server: Server, entries: Mapping[str, SchemaEntry], options: RestoreOptions
+) -> list[str]:
+    """Raise Refused unless the data directory has room for the restored schemas beside the live schemas.
+
+    If the free space cannot be read, return a note for the plan; for a local server that takes --force.
+    """
+    needed = round(sum(int(entry.get("bytes") or 0) for entry in entries.values()) * _SPACE_FACTOR)
+    if server.address.remote:
+        return [unseen_space(needed)]
+    folder = server.rows(context, f"SELECT {as_hex('@@datadir')}")[0][0] or ""
+    answer = capture(context, server.place, ["df", "-P", "-k", "--", folder])
+    free = _parse_free_bytes(answer.stdout)
+    if free is None:
+        if server.address:
+            return [unseen_space(needed)]
+        if options.force:
+            return [f"FORCED past: the free space in {folder} could not be read"]
+        raise Refused(
+            f"the free space in {folder} could not be read, and {human(needed)} are needed",
+            hint="--force restores without knowing",
+            code="restore.space_unread",
+        )
+    if free < needed:
+        raise Refused(
+            f"{folder} has {human(free)} free, and the restored schemas need {human(needed)} beside the"
+            " live ones",
+            hint="free some space, or restore one schema: --database NAME",
+            code="restore.space",
+        )
+    return []
+
+
+def _parse_free_bytes(output: bytes) -> int | None:
+    """Return the available bytes from the output of ``df -P -k``, or None if it cannot be parsed.
+
+    Its second line looks like ``/dev/sda1 1000 400 600 40% /var/lib/mysql``.
+    """
+    lines = output.decode("utf-8", "replace").split("\n")
+    try:
+        before_mount_point = lines[1].partition(" /")[0]  # the mount point may contain spaces
+        return int(before_mount_point.split()[-2]) * 1024
+    except (IndexError, ValueError):
+        return None
+
+
+def count_sessions(context: EngineContext, server: Server) -> Counter[str]:
+    """Count the server's sessions by the schema that they have selected."""
+    schema_column = 3
+    rows = server.table(context, "SHOW PROCESSLIST")
+    return Counter(row[schema_column] for row in rows if len(row) > schema_column)
+
+
+def describe_live(schema: Schema, users: str) -> str:
+    """Describe a schema that will be replaced, for the plan. `users` is a phrase about its sessions."""
+    text = f"{counted(schema.counts['tables'], 'table')}, {human(schema.size)}, {users}"
+    if schema.changed:
+        text += f", last changed {schema.changed}"
+    if schema.loading:
+        text += ", incomplete"
+    return text

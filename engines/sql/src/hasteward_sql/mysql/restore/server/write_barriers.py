@@ -1,0 +1,220 @@
+# ruff: noqa: S608 - words of ours
+"""Keeps the application from writing to a table that has its live name, but not yet its triggers or counters.
+
+A barrier consists of triggers that raise an error, and of a check that no row passes. The check is created
+with the table, so there is no moment without a barrier. No name changes, so filtered replicas follow.
+
+MariaDB lets our sessions switch checks off. There the check stays during the load and costs nothing; only
+DELETE needs a trigger. In MySQL the check gives way to triggers that let our sessions pass.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+
+from hasteward import EngineContext
+from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified, script, text_literal, use
+from hasteward_sql.mysql.facts.scanner import (
+    Chunks,
+    Unit,
+    UnitKind,
+    clauses,
+    created_table,
+    edited,
+    tokens,
+    with_clauses,
+)
+from hasteward_sql.mysql.restore.server.blockers import LockRetry
+
+_EVENTS = ("INSERT", "UPDATE", "DELETE")
+_REASON = "'hasteward has not finished restoring this table'"
+_REFUSE = f"SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {_REASON}"
+#: An overflow, because INSERT IGNORE would silently drop a row for which a check is only false.
+_FAILING_CHECK = f"~0 + LENGTH({_REASON}) > 0"
+_LOADING = "@hasteward_loading"
+PASS_BARRIERS = f"SET {_LOADING} = 1"
+_REFUSE_OTHERS = f"IF {_LOADING} IS NULL THEN {_REFUSE}; END IF"
+#: MySQL enforces checks since this version
+_CHECKS_SINCE = (8, 0, 16)
+#: other storage engines may be unable to drop the check
+_ALTERABLE = {b"InnoDB", b"MyISAM", b"Aria", b"MEMORY"}
+
+
+def barrier_name(table: str) -> str:
+    """Return a name for the barrier of a table that is unique in its schema, and short."""
+    return BARRIER_PREFIX + hashlib.sha256(encoded(table)).hexdigest()[:12]
+
+
+def _trigger_name(table: str, event: str) -> str:
+    """Return the name of the barrier trigger that blocks `event` (INSERT, UPDATE or DELETE) on `table`."""
+    return f"{barrier_name(table)}_{event.lower()}"
+
+
+def _trigger_sql(table: str, event: str, body: str, *, parked: str = "") -> str:
+    """Return the SQL of a barrier trigger, without CREATE. `parked` is the table's temporary name, if any."""
+    name = identifier(_trigger_name(table, event))
+    return f"TRIGGER {name} BEFORE {event} ON {identifier(parked or table)} FOR EACH ROW {body}"
+
+
+def close_parked_sql(schema: str, table: str, parked: str) -> list[str]:
+    """Return the statements that block writes to `table`, which has the temporary name `parked`.
+
+    They are safe to repeat.
+    """
+    statements = [use(schema)]
+    for event in _EVENTS:
+        statements.append(f"DROP TRIGGER IF EXISTS {qualified(schema, _trigger_name(table, event))}")
+        statements.append(f"CREATE {_trigger_sql(table, event, _REFUSE, parked=parked)}")
+    return statements
+
+
+def _live_triggers(table: str) -> dict[str, str]:
+    """Return the names of the triggers that block writes to a live table, by event.
+
+    They have a suffix, because the table may also have the barrier of an incomplete schema.
+    """
+    return {event: f"{_trigger_name(table, event)}_rows" for event in _EVENTS}
+
+
+def close_live_sql(schema: str, table: str) -> bytes:
+    """Return the script that closes a live table for all sessions but those with `PASS_BARRIERS`."""
+    triggers = ""
+    for event, name in _live_triggers(table).items():
+        triggers += f"CREATE TRIGGER {name} BEFORE {event} ON {identifier(table)}"
+        triggers += f" FOR EACH ROW {_REFUSE_OTHERS};;\n"
+    return script([use(schema)]) + encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
+
+
+def open_live_sql(schema: str, table: str) -> list[str]:
+    """Return the statements that revert `close_live_sql`. Safe to repeat."""
+    drops = [f"DROP TRIGGER IF EXISTS {name}" for name in _live_triggers(table).values()]
+    return [use(schema), *drops]
+
+
+def closed_live_table(schema: Schema, table: str, *, fully: bool = False) -> str:
+    """Return the current name of `table` if it has triggers from `close_live_sql`, otherwise "".
+
+    With `fully`, all three triggers must exist.
+    """
+    present = [name for name in _live_triggers(table).values() if name in schema.trigger_tables]
+    if not present or (fully and len(present) < len(_EVENTS)):
+        return ""
+    return schema.trigger_tables[present[0]]
+
+
+@dataclass(frozen=True, slots=True)
+class WriteBarriers:
+    """Adds write barriers to the dump of one schema. Tables are named as `server` names them.
+
+    The `triggered` tables need a barrier until they have their triggers. Live tables have foreign keys to the
+    `referenced` tables, whose counters may have to be raised first. The same holds for the sequences that
+    column defaults use.
+
+    `every_table` is set if the schema may be loaded a second time, which would discard what was written.
+    `may_trigger` says whether the user can create triggers in the schema.
+    """
+
+    server: Server
+    triggered: Collection[str]
+    referenced: Collection[str]
+    every_table: bool = False
+    may_trigger: bool = False
+
+    @property
+    def closes_schema(self) -> bool:
+        """Whether the application can add no row to the schema."""
+        return self.every_table and (self.may_trigger or self._passes_checks)
+
+    def added_to(self, chunks: Chunks) -> Iterator[bytes]:
+        """Return one session's part of a dump with barriers added, and the setting that lets it pass them."""
+        has_sent_pass = False
+
+        def change(unit: Unit) -> bytes:
+            nonlocal has_sent_pass
+            kind, table = created_table(unit) or ("", "")
+            data = self._with_barrier(table, unit.data) if kind == "TABLE" else unit.data
+            if unit.kind is UnitKind.STATEMENT and not has_sent_pass:
+                has_sent_pass = True
+                return data + script([PASS_BARRIERS])
+            return data
+
+        return edited(chunks, change)
+
+    @property
+    def _passes_checks(self) -> bool:
+        """Whether CHECK constraints apply to the application's sessions, while our sessions disable them."""
+        return self.server.found.get("check_constraint_checks") == "ON"
+
+    def _with_barrier(self, table: str, create: bytes) -> bytes:
+        """Return a CREATE TABLE statement together with a write barrier, if the table needs a barrier.
+
+        Where our sessions bypass checks, the barrier is a check, with at most a trigger against DELETE.
+        Otherwise it is three triggers, and in MySQL a check covers the moment until they exist.
+        """
+        server = self.server
+        if server.lower_case:
+            table = table.lower()
+        gets_triggers = table in self.triggered or (self.every_table and self.may_trigger)
+        has_counter = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
+        may_close = self._passes_checks or self.may_trigger
+        if not (gets_triggers or self.closes_schema or (has_counter and may_close)):
+            return create
+
+        _, definitions, options = clauses(create)
+        can_drop_check = not _ALTERABLE.isdisjoint(tokens(options))
+        name = identifier(barrier_name(table))
+        # the backup of an incomplete schema has the check already
+        definitions = [clause for clause in definitions if name.encode() not in clause]
+        with_check = with_clauses(
+            create, [*definitions, f"CONSTRAINT {name} CHECK ({_FAILING_CHECK})".encode()]
+        )
+        verb = "CREATE OR REPLACE" if server.flavour is Flavour.MARIADB else "CREATE"
+        if self._passes_checks and can_drop_check:
+            no_delete = script([f"{verb} {_trigger_sql(table, 'DELETE', _REFUSE)}"])
+            return with_check + no_delete if gets_triggers else with_check
+        if self._passes_checks and not gets_triggers:
+            return create
+
+        triggers = "".join(f"{verb} {_trigger_sql(table, event, _REFUSE_OTHERS)};;\n" for event in _EVENTS)
+        barrier = encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
+        if server.flavour is Flavour.MYSQL and server.release >= _CHECKS_SINCE and can_drop_check:
+            return with_check + barrier + script([f"ALTER TABLE {identifier(table)} DROP CHECK {name}"])
+        return create + barrier
+
+
+def has_barrier_triggers(schema: Schema) -> bool:
+    """Return whether barrier triggers block writes to any table of the schema."""
+    return any(name.startswith(BARRIER_PREFIX) for name in schema.triggers)
+
+
+def remove_barriers(context: EngineContext, server: Server, schemas: Sequence[str]) -> None:
+    """Open all tables of these schemas for writes. Safe to repeat."""
+    for schema in schemas:
+        patience = LockRetry(context, server, [schema])
+        if drops := _drop_sql(context, server, schema):
+            patience.run(use(schema), *drops, what=f"opening the tables of {schema} for writes")
+
+
+def _drop_sql(context: EngineContext, server: Server, schema: str) -> list[str]:
+    """Find the barrier triggers and checks in a schema, and return the statements that drop them."""
+    rows = server.rows(
+        context,
+        f"SELECT {as_hex('TRIGGER_NAME')}, NULL FROM information_schema.TRIGGERS"
+        f" WHERE EVENT_OBJECT_SCHEMA = {text_literal(schema)} AND TRIGGER_NAME LIKE '{BARRIER_PREFIX}%';"
+        f" SELECT {as_hex('CONSTRAINT_NAME')}, {as_hex('TABLE_NAME')} FROM"
+        " information_schema.TABLE_CONSTRAINTS"
+        f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND CONSTRAINT_TYPE = 'CHECK'"
+        f" AND CONSTRAINT_NAME LIKE '{BARRIER_PREFIX}%'",
+    )
+    check = "CONSTRAINT IF EXISTS" if server.flavour is Flavour.MARIADB else "CHECK"
+    drops = []
+    for name, table in rows:
+        if table is None:
+            drops.append(f"DROP TRIGGER IF EXISTS {qualified(schema, str(name))}")
+        else:
+            drops.append(f"ALTER TABLE {qualified(schema, table)} DROP {check} {identifier(name)}")
+    return drops

@@ -1,0 +1,287 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Finds the triggers, keys and grants of a dropped table that is restored.
+
+It also warns where the restored table no longer fits the live tables around it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from hasteward import EngineContext, HastewardError, Manifest, RestoreSource, Warned
+from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.collect.accounts import own_grants, read_grants
+from hasteward_sql.mysql.collect.catalog import PUBLIC, Schema, account_name, read_account_names, read_schemas
+from hasteward_sql.mysql.collect.client import Server, plain_each
+from hasteward_sql.mysql.collect.foreign_keys import ForeignKeyDefinition, read_parents
+from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX, ForeignKeyLink, TableName, read_links
+from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables
+from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
+from hasteward_sql.mysql.facts.quoting import identifier, qualified
+from hasteward_sql.mysql.facts.scanner import (
+    ANY_NAME,
+    Chunks,
+    Unit,
+    clauses,
+    created_table,
+    edited,
+    tokens,
+    unquoted,
+    with_clauses,
+)
+from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY
+
+_SEQUENCE = re.compile(
+    rb"(?i)\b(?:(?:next|last|set)val\s*\(|VALUE\s+FOR\b)\s*(?:%b\.)?(%b)|(%b)\.(?:next|curr)val\b"
+    % ((ANY_NAME,) * 3)
+)
+
+
+@dataclass(slots=True)
+class TableAttachments:
+    """The triggers, foreign keys and grants that a restored table gets when it enters a live schema.
+
+    `keys` are clauses of CREATE TABLE, and `notes` say what cannot be restored.
+    """
+
+    triggers: bytes = b""
+    keys: Sequence[bytes] = ()
+    grants: Sequence[str] = ()
+    notes: Sequence[str] = ()
+    #: the names that its defaults and triggers use as sequences
+    sequences: set[str] = field(default_factory=set)
+    #: the foreign keys that other tables of its schema have into it
+    incoming: list[ForeignKeyDefinition] = field(default_factory=list)
+
+    def find_incoming(self, chunks: Chunks, *, table: TableName) -> Iterator[bytes]:
+        """Pass a schema's dump through unchanged, and collect the foreign keys into `table` in `incoming`."""
+
+        def collect(unit: Unit) -> bytes:
+            self.incoming.extend(_keys_into(table, unit))
+            return unit.data
+
+        self.incoming = []
+        return edited(chunks, collect)
+
+    def take_from(self, create: bytes) -> bytes:
+        """Remember the foreign keys and sequences of a CREATE TABLE, and return it without the foreign keys.
+
+        During the load, the keys must not block changes to live rows.
+        """
+        _, parts, _ = clauses(create)
+        if not parts:
+            return create
+        self.keys = [part for part in parts if FOREIGN_KEY.match(part)]
+        self.sequences = {unquoted(b"".join(name)) for name in _SEQUENCE.findall(create + self.triggers)}
+        return with_clauses(create, (part for part in parts if part not in self.keys))
+
+
+def _keys_into(table: TableName, unit: Unit) -> Iterator[ForeignKeyDefinition]:
+    """Yield the foreign keys into `table`, if `unit` creates another table of the same schema."""
+    definition = created_table(unit)
+    if not definition:
+        return
+    schema, parent = table
+    _, child = definition
+    if child == parent:
+        return
+    _, parts, _ = clauses(unit.data)
+    for clause in parts:
+        key = FOREIGN_KEY.match(clause)
+        if key is None:
+            continue
+        other_schema, referenced = key.group(1, 2)
+        if not other_schema and unquoted(referenced) == parent:
+            name = unquoted(tokens(key[0])[2])  # after CONSTRAINT and a space
+            yield ForeignKeyDefinition(schema, child, name, clause.decode(errors="replace"))
+
+
+def _folded(server: Server, name: str) -> str:
+    """Return a name in lower case if the server has ``lower_case_table_names`` set."""
+    return name.lower() if server.lower_case else name
+
+
+def triggers_of(server: Server, programs: bytes, table: str) -> dict[str, str]:
+    """Return the triggers on `table` among dumped programs, each with its own spelling of the table."""
+    wanted = _folded(server, table)
+    return {
+        trigger: name for trigger, name in trigger_tables(programs).items() if _folded(server, name) == wanted
+    }
+
+
+def read_attachments(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    table: TableName,
+    *,
+    live: Schema,
+    rewrite: Rewrite | None,
+) -> TableAttachments:
+    """Read the triggers and grants that `table` has in the snapshot, with notes on what cannot be restored.
+
+    The table's foreign keys are found later, while it is loaded.
+    """
+    schema, table_name = table
+    programs = b""
+    for _, chunks in source.read([f"programs:{schema}"]):
+        programs += b"".join(map(bytes, chunks))
+    if rewrite:
+        programs = rewrite.apply(programs).text
+    names = triggers_of(server, programs, table_name).keys()
+    # a table that a killed run has parked is removed first, together with its triggers
+    taken = {name for name, owner in live.trigger_tables.items() if not owner.startswith(PARKED_PREFIX)}
+    triggers = only_triggers(programs, names - taken)
+    notes = [
+        f"trigger {name} is left out: table {live.trigger_tables[name]} has one of that name"
+        for name in sorted(names & taken)
+    ]
+    accounts = {PUBLIC} | {account_name(*pair) for pair in read_account_names(context, server)}
+    if server.sees_accounts and server.sets_definers:
+        missing = {account_name(*definer) for definer in definers_in(triggers)} - accounts
+        notes += [f"triggers fail until their definer {name} is created" for name in sorted(missing)]
+    grants, grant_notes = _read_table_grants(server, source, table, accounts)
+    return TableAttachments(triggers, grants=grants, notes=notes + grant_notes)
+
+
+def _read_table_grants(
+    server: Server, source: RestoreSource, table: TableName, accounts: Collection[str]
+) -> tuple[list[str], list[str]]:
+    """Return the snapshot's grants on `table` to existing `accounts`, and a note for each other grant."""
+    grants: list[str] = []
+    notes: list[str] = []
+    on_table = f" ON {qualified(*table)} TO "
+    reason = "does not exist" if server.sees_accounts else f"cannot be seen by {server.user}"
+    for name, lines in read_grants(source, catalog_of(source.manifest)["accounts"]).items():
+        wanted = [line for line in own_grants(name, lines) if on_table in line]
+        if name in accounts:
+            grants += wanted
+        else:
+            notes += [f"account {name} {reason}, so this is left out: {line}" for line in wanted]
+    return grants, notes
+
+
+def warn_of_sequences(
+    context: EngineContext, server: Server, names: Collection[str], *, live: str, loaded: str
+) -> None:
+    """Warn about each sequence of the schema `live` that is behind its copy in the schema `loaded`.
+
+    A live sequence is not replaced. If it was recreated, it would repeat values that the restored table has.
+    """
+    for name in names:
+        # Galera's members are up to one step apart
+        behind = server.plain(
+            context,
+            f"SELECT b.next_not_cached_value FROM {qualified(live, name)} a, {qualified(loaded, name)} b"
+            " WHERE NOT a.cycle_option AND (b.next_not_cached_value + 0.0 - a.next_not_cached_value)"
+            " * IF(a.increment < 0, -1, 1) >= IF(a.increment, 1, @@global.auto_increment_increment)",
+        ).strip()
+        if behind:
+            text = f"sequence {name} is behind the snapshot: DO SETVAL({qualified(live, name)}, {behind}, 0)"
+            context.reporter.emit(Warned("restore.sequence", text))
+
+
+def warn_of_incoming(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    table: TableName,
+    keys: Sequence[ForeignKeyDefinition],
+) -> None:
+    """Warn about the snapshot's foreign keys into `table` that other tables no longer have.
+
+    Such keys are dropped before a DROP TABLE, or have followed a RENAME. They are not recreated, because
+    restoring one table alters no other table.
+    """
+    try:
+        texts = list(_lost_keys(context, server, manifest, table, keys))
+    except HastewardError as error:
+        texts = [f"the foreign keys into {table[1]} were not compared with the snapshot: {error.message}"]
+    for text in texts:
+        context.reporter.emit(Warned("restore.left_out", text))
+
+
+def _lost_keys(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    table: TableName,
+    same_schema: Sequence[ForeignKeyDefinition],
+) -> Iterator[str]:
+    """Yield a message for each foreign key into `table` that is gone or now refers to another table.
+
+    Keys from other schemas are taken from the manifest, which has neither their definition nor their parent.
+    """
+    restored_schema, restored_table = table
+    catalog = catalog_of(manifest)
+    keys = list(same_schema)
+    for crossing in catalog.get("crossings", ()):
+        if crossing["schema"] != restored_schema and crossing["target"] == restored_schema:
+            keys.append(
+                ForeignKeyDefinition(crossing["schema"], crossing["table"], crossing["key"], clause="")
+            )
+    if not keys:
+        return
+    parents = read_parents(context, server)
+    schemas = read_schemas(context, server)
+    for key in keys:
+        schema = _folded(server, key.schema)
+        child = _folded(server, key.table)
+        if schema not in schemas or child not in schemas[schema].tables:
+            continue
+        candidates = [restored_table] if key.clause else catalog["schemas"][restored_schema]["tables"]
+        expected = {(_folded(server, restored_schema), _folded(server, name)) for name in candidates}
+        parent = parents.get((schema, child, key.name))
+        if parent not in expected:
+            yield f"foreign key {key.name} of {schema}.{child} " + _describe_loss(key, parent, restored_table)
+
+
+def _describe_loss(key: ForeignKeyDefinition, parent: TableName | None, restored_table: str) -> str:
+    """Say what became of a foreign key, and how to get it back. `parent` is what it refers to now, if any."""
+    state = f"now refers to {'.'.join(parent)}" if parent else "is gone"
+    if key.clause:
+        fix = f"{key.drop}; {key.add}" if parent else key.add
+        return f"{state}; to have it as in the snapshot: {fix}"
+    return (
+        f"{state}, and may have referred to {restored_table}; hasteward export with --database {key.schema}"
+        f" --table {key.table} shows it"
+    )
+
+
+def warn_of_orphans(context: EngineContext, server: Server, table: TableName) -> None:
+    """Warn about rows that violate a foreign key from or to the restored `table`.
+
+    The other tables have changed since the backup, and the server does not check existing rows.
+    """
+    try:
+        links = read_links(context, server, table)
+        schemas = read_schemas(context, server, *{link.target for link in links}) if links else {}
+        texts: list[str] = []
+        for link in links:
+            texts += _orphans(context, server, link, schemas)
+    except HastewardError as error:
+        texts = [f"the rows of {table[1]} were not checked against foreign keys: {error.message}"]
+    for text in texts:
+        context.reporter.emit(Warned("restore.foreign_key", text))
+
+
+def _orphans(
+    context: EngineContext, server: Server, link: ForeignKeyLink, schemas: Mapping[str, Schema]
+) -> Iterator[str]:
+    """Yield a message if a foreign key's parent table is missing, or if rows have no parent row."""
+    key = f"foreign key {link.key} of {link.schema}.{link.table}"
+    parent = f"{link.target}.{link.parent}"
+    if link.target not in schemas or link.parent not in schemas[link.target].tables:
+        yield f"{key} refuses new rows until table {parent} is restored too"
+        return
+    filled = " AND ".join(f"c.{identifier(own)} IS NOT NULL" for own, _ in link.columns)
+    equal = " AND ".join(f"c.{identifier(own)} = p.{identifier(other)}" for own, other in link.columns)
+    query = (
+        f"SELECT COUNT(*) FROM {qualified(link.schema, link.table)} c WHERE {filled}"
+        f" AND NOT EXISTS (SELECT 1 FROM {qualified(link.target, link.parent)} p WHERE {equal})"
+    )
+    if count := int(plain_each(context, [server], query)[0]):
+        yield f"{key}: {counted(count, 'row')} without a parent in {parent}"

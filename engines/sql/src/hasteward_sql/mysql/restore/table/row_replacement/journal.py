@@ -1,0 +1,173 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Records a replacement in its kept schema, and ends it from that record, wherever its script has stopped."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+from hasteward import EngineContext, Warned
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, read_marks, read_schemas
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.marks import (
+    ONLY_ROWS,
+    REPLACING,
+    create_marker_sql,
+    mark_text,
+    record_sql,
+    set_mark_sql,
+    unmark_sql,
+)
+from hasteward_sql.mysql.collect.parked_tables import TableName
+from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
+from hasteward_sql.mysql.dump.section_writer import schema_options_sql
+from hasteward_sql.mysql.facts.quoting import identifier, qualified, script
+from hasteward_sql.mysql.restore.programs.activation import loadable
+from hasteward_sql.mysql.restore.server.blockers import LockRetry, longest_attempt, session_sql
+from hasteward_sql.mysql.restore.server.cleanup import drop_ours
+from hasteward_sql.mysql.restore.server.write_barriers import closed_live_table, open_live_sql
+from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, read_table
+from hasteward_sql.mysql.restore.table.row_replacement.statements import (
+    ReplacementStage,
+    copying_session_sql,
+    create_triggers_sql,
+    refill_sql,
+    stage_sql,
+)
+
+#: rows of the marker table: the schema of the incoming rows, the tables with barriers, the dropped triggers
+_SOURCE, _CLOSED, _TRIGGERS = "source", "closed", "triggers"
+
+
+def begin(
+    context: EngineContext,
+    server: Server,
+    table: ReplacedTable,
+    *,
+    source: str,
+    old: str,
+    rows: Mapping[str, str],
+) -> None:
+    """Create the kept schema `old` with an empty copy of the table. Its marker table also gets `rows`."""
+    facts = {
+        "table": table.name,
+        ONLY_ROWS: "1",
+        REPLACING: ReplacementStage.PENDING.value,
+        _SOURCE: source,
+        _CLOSED: json.dumps(table.tables_to_close(server)),
+    }
+    context.check_lease()
+    server.run(
+        context,
+        session_sql(context),
+        f"CREATE DATABASE {identifier(old)} {schema_options_sql(table.schema)}",
+        create_marker_sql(old),
+        set_mark_sql(old, _TRIGGERS, table.triggers),
+        *record_sql(context, old, table.schema.name, **facts, **rows),
+        f"CREATE TABLE {qualified(old, table.name)} LIKE {qualified(*table.place)}",
+        what=f"preparing to keep the rows of {table}",
+    )
+
+
+def settle(context: EngineContext, server: Server, old: str) -> bool:
+    """Leave the table whole, with its triggers, and open for writes. Safe to repeat.
+
+    Returns whether its rows are replaced. If they are not, the kept schema `old` is dropped.
+    """
+    marks = read_marks(context, server, old)
+    if REPLACING not in marks:
+        return False
+    live, name = mark_text(marks, "live"), mark_text(marks, "table")
+    closed = json.loads(marks[_CLOSED])
+    patience = LockRetry(context, server, [live, old, *(schema for schema, _ in closed)])
+    stage = ReplacementStage(mark_text(marks, REPLACING))
+    if stage is ReplacementStage.PENDING:
+        stage = _abandon(context, server, old, patience)
+    schemas = read_schemas(context, server)
+    if live in schemas:
+        if stage is ReplacementStage.COPIED:
+            stage = _copy_back(context, server, schemas[live], (old, name))
+        _create_missing_triggers(server, schemas[live], marks, patience)
+    for schema, table in closed:
+        if schema in schemas and closed_live_table(schemas[schema], table):
+            patience.run(*open_live_sql(schema, table), what=f"opening {schema}.{table} for writes")
+    if stage is ReplacementStage.ABANDONED:
+        _drop_copy(context, server, schemas[old], name)
+        return False
+    source = mark_text(marks, _SOURCE)
+    if stage is ReplacementStage.DONE and source in schemas:
+        _drop_copy(context, server, schemas[source], name)
+    ended = f"DELETE FROM {qualified(old, MARKER_TABLE)} WHERE part = '{REPLACING}'"
+    server.run(context, ended, what=f"ending the replacement of {live}.{name}")
+    return stage is ReplacementStage.DONE
+
+
+def _abandon(context: EngineContext, server: Server, old: str, patience: LockRetry) -> ReplacementStage:
+    """Mark a replacement that is still pending as abandoned, and return its final stage.
+
+    A transaction that is still open has locked the marker row, so the UPDATE waits for its outcome.
+    """
+    patience.run(
+        f"SET innodb_lock_wait_timeout = {longest_attempt(context)}",
+        f"UPDATE {qualified(old, MARKER_TABLE)} SET body = '{ReplacementStage.ABANDONED}'"
+        f" WHERE part = '{REPLACING}' AND body = '{ReplacementStage.PENDING}'",
+        what="waiting for the replacement of the rows to end",
+    )
+    return ReplacementStage(mark_text(read_marks(context, server, old), REPLACING))
+
+
+def _copy_back(context: EngineContext, server: Server, live: Schema, kept: TableName) -> ReplacementStage:
+    """Roll back a non-transactional table from its `kept` copy, and return the new stage.
+
+    If its write barrier is gone, it may have taken writes since, so only warn.
+    """
+    old, name = kept
+    closed_name = closed_live_table(live, name, fully=True)
+    if not closed_name:
+        text = f"{live.name}.{name} was opened by hand and may lack rows; its former rows are kept in {old}"
+        context.reporter.emit(Warned("restore.incomplete", text))
+        return ReplacementStage.COPIED
+    table = read_table(context, server, (live.name, closed_name))
+    statements = [
+        *copying_session_sql(server, table, longest_attempt(context)),
+        *refill_sql(table, kept),
+        stage_sql(old, ReplacementStage.ABANDONED),
+    ]
+    context.check_lease()
+    server.load(context, [script(statements)], what=f"rolling back {table}", silent=True, short=True)
+    return ReplacementStage.ABANDONED
+
+
+def _create_missing_triggers(
+    server: Server, live: Schema, marks: Mapping[str, bytes], patience: LockRetry
+) -> None:
+    """Recreate the triggers that the replacement dropped, from their definitions in the marker table."""
+    name = mark_text(marks, "table")
+    # If the table was renamed since, its barrier has followed it.
+    present_name = closed_live_table(live, name) or name
+    if present_name not in live.tables:
+        return
+    for trigger, table in trigger_tables(marks[_TRIGGERS]).items():
+        if trigger in live.triggers:
+            continue
+        create = only_triggers(marks[_TRIGGERS], [trigger])
+        if present_name != name:
+            create = triggers_on(loadable(server, create), {table: present_name})
+        sql = create_triggers_sql(server, live.name, create)
+        patience.load(sql, what=f"creating trigger {trigger} of {live.name}.{present_name} again")
+
+
+def _drop_copy(context: EngineContext, server: Server, schema: Schema, table: str) -> None:
+    """Drop a working copy of the table, and its schema too unless others have put objects there.
+
+    The table goes before the marks, so that a kill never leaves rows without a record of what they are.
+    """
+    context.check_lease()
+    what = f"dropping {schema.name}"
+    drop = f"DROP TABLE IF EXISTS {qualified(schema.name, table)}"
+    LockRetry(context, server, [schema.name]).run(drop, what=what)
+    has_objects_of_others = set(schema.content) - {table} or schema.unmovable
+    if has_objects_of_others:
+        server.run(context, *unmark_sql(schema.name), what=what)
+    else:
+        drop_ours(context, server, schema.name)

@@ -1,0 +1,335 @@
+"""Undoes a restore by swapping the kept schemas with the restored schemas.
+
+Everything that an undo needs is stored in the server's marker tables. A schema that was missing or empty
+before the restore is only emptied into a kept schema. After a crash, the same command does the rest.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    PhaseStarted,
+    Plan,
+    PutBack,
+    Refused,
+    Reversal,
+    RunFailed,
+    Step,
+    StepDone,
+    end_orphans,
+    outdated,
+)
+from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
+from hasteward_sql.mysql.collect.lock import locked, require_idle
+from hasteward_sql.mysql.collect.marks import KeptSchema, interrupted_run, kept_name
+from hasteward_sql.mysql.dump.dump_program import check_ignored
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite
+from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser
+from hasteward_sql.mysql.restore.kept_usage import record_baselines
+from hasteward_sql.mysql.restore.preflight.non_superuser import check_swap
+from hasteward_sql.mysql.restore.preflight.plan import loading_name
+from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_undo
+from hasteward_sql.mysql.restore.preflight.replica_filters import FILTERED, read_replica_filters
+from hasteward_sql.mysql.restore.programs.events import how_to_enable, live_events
+from hasteward_sql.mysql.restore.server.blockers import blocker_notes
+from hasteward_sql.mysql.restore.server.checks import (
+    check_functions,
+    check_movable,
+    check_primary,
+    check_role,
+    count_sessions,
+    describe_live,
+)
+from hasteward_sql.mysql.restore.server.cleanup import leftover_steps, survey_again
+from hasteward_sql.mysql.restore.swap.schemas import (
+    SwapNames,
+    create_missing,
+    finish_interrupted,
+    finish_swaps,
+    swap,
+)
+from hasteward_sql.mysql.restore.swap.single_table import move_back
+from hasteward_sql.mysql.restore.table.row_replacement.run import replace_rows
+
+
+def undo_restore(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    run: str,
+    *,
+    grouped: bool = False,
+    replicas: Sequence[Server] = (),
+) -> PutBack:
+    """Undo the restore of `run`. If `run` is "", undo the interrupted restore, or else the last restore.
+
+    An interrupted undo is finished, not reverted: its marker table names the restore that it was undoing.
+    `grouped` means that the server is a member of a Galera group. `replicas` are the servers that must
+    follow.
+    """
+    server = replace(server, peers=tuple(replicas))
+    require_idle(context, server)
+    survey = read_survey(context, server)
+    own_kept = [kept for kept in survey.kept if survey.concerns(kept.run)]
+    loading = {name: loader for name, loader in survey.loading.items() if survey.concerns(loader)}
+    died_in_swap = interrupted_run(own_kept, loading)
+    died_in_load = max((loader or "(not known)" for loader in loading.values()), default="")
+    run_to_undo = run or died_in_swap or died_in_load or survey.restores.within(survey.share).to_undo()
+    if not run_to_undo:
+        return PutBack()
+    chosen = _swaps_to_undo(context, server, survey, run_to_undo)
+    schemas = [kept.live for kept in chosen]
+    survey.share.require_undoable(
+        run_to_undo, schemas, survey.restores.subjects.get(run_to_undo), named=bool(run)
+    )
+    if not chosen and run_to_undo not in {died_in_swap, died_in_load, *loading.values()}:
+        raise Refused(
+            f"run {run} has kept nothing in the server that could be restored: it replaced nothing, or the"
+            " replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
+            hint="hasteward get backups   (restore from a backup instead)",
+            code="undo.nothing_kept",
+        )
+    if chosen:
+        check_role(context, server, force=False, grouped=grouped)
+    else:  # Only leftovers are removed.
+        check_primary(context, server, force=False, grouped=grouped)
+    _check_order(survey, chosen)
+    notes = [] if run_to_undo == died_in_swap else _check_complete(survey, chosen, named=bool(run))
+    if chosen:
+        notes += _check_server(context, server, survey, chosen)
+    plan = _plan(context, server, survey, chosen)
+    location = f" in {server.where}" if server.address else ""
+    title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
+    if not context.approve(replace(plan, title=title, notes=(*plan.notes, *notes))):
+        return PutBack(run_to_undo, planned_only=True)
+    with locked(context, server) as locked_context:
+        end_orphans(locked_context, server.place)
+        current = survey_again(locked_context, server, survey)
+        _require_unchanged(chosen, planned=survey, current=current)
+        messages = finish_interrupted(locked_context, server, schemas)
+        locked_context.reporter.emit(PhaseStarted("undo", title))
+        if messages:
+            current = read_survey(locked_context, server)
+        outcome = _put_back(locked_context, server, run_to_undo, chosen, current)
+        record_baselines(locked_context, server, outcome.kept)
+    return replace(outcome, undone=(*messages, *outcome.undone))
+
+
+def _require_unchanged(chosen: Iterable[KeptSchema], *, planned: Survey, current: Survey) -> None:
+    """Raise if, since the plan, kept data has changed or a missing live schema has been created."""
+    for kept in chosen:
+        has_appeared = kept.live in current.schemas and kept.live not in planned.schemas
+        if kept not in current.kept or has_appeared:
+            raise outdated(f"schema {kept.live}, or what is kept of it, has changed")
+
+
+def _swaps_to_undo(
+    context: EngineContext, server: Server, survey: Survey, run: str
+) -> dict[KeptSchema, SwapNames]:
+    """Return everything that `run` has kept, each with the schema names of the swap that puts it back."""
+    kept_by_run = [kept for kept in survey.kept if kept.run == run]
+    taken = set(survey.schemas)
+    swaps = {}
+    for kept in sorted(kept_by_run, key=lambda kept: kept.live):
+        old = kept_name(context.run.job, kept.table or kept.live, taken, lower_case=bool(server.lower_case))
+        taken.add(old)
+        swaps[kept] = SwapNames(live=kept.live, new=kept.name, old=old, vacate=kept.made)
+    return swaps
+
+
+def _check_order(survey: Survey, chosen: Iterable[KeptSchema]) -> None:
+    """Raise Refused if a later restore has replaced one of these schemas again. That must be undone first."""
+    for kept in chosen:
+        replacing = {
+            other.run
+            for other in survey.kept
+            if other.live == kept.live and other.name and not (other.undo or other.table)
+        }
+        later = [run for run in survey.restores.after(kept.run) if run in replacing]
+        if later:
+            raise Refused(
+                f"run {later[-1]} has replaced schema {kept.live} after run {kept.run}",
+                hint=f"hasteward undo {later[-1]}   (that one first, with the same options)",
+                code="undo.replaced",
+            )
+
+
+def _removed_tables(survey: Survey, kept: KeptSchema) -> list[str]:
+    """Return the tables that somebody has removed from a kept schema, and that an undo cannot bring back."""
+    if not kept.name:
+        return []
+    schema = survey.schemas[kept.name]
+    tables = json.loads(survey.marks[kept.name].get("tables", b"[]"))
+    return sorted(set(tables) - {*schema.tables, *schema.unread})
+
+
+def _check_complete(survey: Survey, chosen: Collection[KeptSchema], *, named: bool) -> list[str]:
+    """Raise Refused if kept schemas or tables of the run are gone, so that it can only be undone in part.
+
+    If the user has `named` the run, the partial undo is allowed, and a note for the plan is returned.
+    """
+    still_kept = {kept.live for kept in chosen}
+    gone: set[str] = set()
+    for kept in chosen:
+        gone.update(live for live in kept.beside if live not in still_kept)
+        gone.update(f"{kept.live}.{table}" for table in _removed_tables(survey, kept))
+    if not gone:
+        return []
+    run = next(iter(chosen)).run
+    text = f"run {run} has nothing kept of {', '.join(sorted(gone))}, so only a part of it can be undone"
+    if named:
+        return [text]
+    raise Refused(text, hint=f"hasteward undo {run}   # with the same options", code="undo.incomplete")
+
+
+def _check_server(
+    context: EngineContext, server: Server, survey: Survey, chosen: Mapping[KeptSchema, SwapNames]
+) -> list[str]:
+    """Raise Refused if the user, the tables or the replicas do not allow these swaps. Return plan notes."""
+    schemas = survey.schemas
+    sources = [kept.name for kept in chosen if kept.name]
+    replaced = [schemas[kept.live] for kept in chosen if kept.live in schemas and not kept.table]
+    incoming = []
+    for name in sources:
+        incoming += [survey.marks[name].get(part, b"") for part in ("programs", "views")]
+    work_schemas = sources + [names.old for names in chosen.values()]
+    # Forced, because the kept schemas record the definers as they are: an undo by a superuser restores them.
+    notes = check_swap(context, server, replaced, ours=work_schemas, incoming=incoming, force=True)
+    check_ignored(server, (schema for schema in replaced if schema.triggers))
+    check_functions(context, server, replaced)
+    check_movable(context, server, replaced + [schemas[name] for name in sources])
+    notes += live_events(context, server, replaced).notes(server, replaced)
+    for kept in chosen:
+        notes += _disabled_event_notes(survey, kept)
+    # If replicas did not follow the restore, its undo breaks nothing more.
+    was_filtered = any(FILTERED in survey.marks[name] for name in sources)
+    moved = work_schemas + [kept.live for kept in chosen]
+    notes += blocker_notes(context, server, moved)
+    return notes + read_replica_filters(context, server, server.peers).check(moved=moved, force=was_filtered)
+
+
+def _disabled_event_notes(survey: Survey, kept: KeptSchema) -> list[str]:
+    """Return a note for each kept event that comes back disabled, because its real status is not known."""
+    programs = survey.marks.get(kept.name, {}).get("programs", b"")
+    return [
+        f"stays off, because nothing tells whether it ran: {how_to_enable(kept.live, name, definer)}"
+        for name, definer in Rewrite().apply(programs).events.items()
+    ]
+
+
+def _plan(
+    context: EngineContext, server: Server, survey: Survey, chosen: Mapping[KeptSchema, SwapNames]
+) -> Plan:
+    """Return the undo's plan, without a title: its steps, and the live data that it takes out of service."""
+    steps = leftover_steps(survey, [kept.live for kept in chosen])
+    gives_up = []
+    session_counts = count_sessions(context, server)
+    for kept, names in chosen.items():
+        if kept.only_rows:  # such a run has kept nothing else
+            interrupted = any(other.half and kept.run in {other.run, other.of} for other in survey.kept)
+            plan = plan_undo(context, server, kept, names.old, interrupted=interrupted)
+            return replace(plan, steps=(*steps, *plan.steps), after=survey.restores.last)
+        steps.append(Step(_describe_step(kept, names.old), Reversal.REVERSIBLE))
+        live = survey.schemas.get(kept.live)
+        if live is not None and not kept.table:
+            users = counted(session_counts[kept.live], "session")
+            gives_up.append(f"schema {kept.live} ({describe_live(live, users)}; kept as {names.old})")
+        elif live is not None and kept.made and kept.table in live.tables:
+            gives_up.append(f"table {kept.table} of {kept.live} (kept in {names.old})")
+    staying = "sequences and grants" if all(kept.table for kept in chosen) else "accounts"
+    notes = (f"{staying} that the restore created stay",) if chosen else ()
+    return Plan("", tuple(steps), tuple(gives_up), notes, after=survey.restores.last)
+
+
+def _describe_step(kept: KeptSchema, old: str) -> str:
+    """Describe for the plan how `kept` is undone. `old` is the schema that receives what is live now."""
+    if kept.table:
+        source, target = (kept.live, old) if kept.made else (kept.name, kept.live)
+        return f"move table {kept.table} from {source} to {target}"
+    if kept.made or not kept.name:
+        return f"move the tables of {kept.live} to {old}" + (f", and drop {kept.live}" if kept.made else "")
+    return f"swap the tables of {kept.live} and {kept.name} in one RENAME"
+
+
+def _put_back(
+    context: EngineContext, server: Server, run: str, planned: Mapping[KeptSchema, SwapNames], survey: Survey
+) -> PutBack:
+    """Carry out the approved undo of `run`: swap its schemas back, or put its table back, and report that."""
+    # `finish_interrupted` may already have done some of the planned work.
+    still_kept = {(kept.run, kept.live, kept.name) for kept in survey.kept}
+    chosen = {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in still_kept}
+    recorder = Recorder(context, server, survey, [kept.live for kept in planned])
+    announce = partial(recorder.swapped, undo=True)
+    swaps = [names for kept, names in chosen.items() if not kept.table]
+    pending_views: dict[str, bytes] = {}
+    try:
+        with recorder.attempt():
+            if swaps:
+                counters = CounterRaiser(context, server)
+                counters.for_schemas([names for names in swaps if names.new], {})
+                pending_views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
+                counters.after_swap()
+            for kept, names in chosen.items():
+                if kept.table:
+                    _put_table_back(context, server, kept, names, survey, announce=announce)
+    except HastewardError as error:
+        if any(kept.only_rows for kept in chosen):
+            raise  # This error already describes the state of the table.
+        raise RunFailed(
+            f"{error.message}; schema {', '.join(kept.live for kept in chosen)} is not restored",
+            hint=f"hasteward undo {run}   (with the same options; does the rest)",
+            code="undo.partly",
+        ) from error
+    finish_swaps(context, server, swaps, pending_views)
+    recorder.undone(run)
+    undone = []
+    for kept in chosen:
+        message = _describe_result(survey, kept)
+        undone.append(message)
+        context.reporter.emit(StepDone("undo", message))
+    newly_kept = (
+        names.old for kept, names in chosen.items() if kept.made or kept.only_rows or not kept.table
+    )
+    return PutBack(run, tuple(undone), tuple(newly_kept))
+
+
+def _describe_result(survey: Survey, kept: KeptSchema) -> str:
+    """Return the message that says what an undo has done to one schema or table."""
+    what = f"table {kept.table} of {kept.live}" if kept.table else f"schema {kept.live}"
+    if lost := _removed_tables(survey, kept):
+        return f"{what} is put back without {', '.join(lost)}"
+    return f"{what} is gone" if kept.made else f"{what} is as before the restore"
+
+
+def _put_table_back(
+    context: EngineContext,
+    server: Server,
+    kept: KeptSchema,
+    names: SwapNames,
+    survey: Survey,
+    *,
+    announce: Callable[[], None],
+) -> None:
+    """Undo the restore of one table: put its old rows back, or reverse its move. `announce` records the
+    undo.
+    """
+    if kept.only_rows:
+        table = (kept.live, kept.table)
+        rows = {"undo": "1", "of": kept.run}
+        replace_rows(context, server, table, source=kept.name, old=names.old, rows=rows)
+        announce()  # only now, or an undo that was killed before its change would count as done
+        CounterRaiser(context, server).for_live_tables({table})
+        return
+    announce()
+    if kept.live not in survey.schemas:
+        create_missing(context, server, names, survey.schemas)
+    move_back(context, server, kept, loading_name(server, context.run.job, 1), names.old)

@@ -1,0 +1,118 @@
+"""Builds the command that dumps a database and reads its catalog in the same snapshot.
+
+The command prints pg_dump's output, a zero byte, and the results of the catalog queries.
+
+A psql session exports its snapshot and reads the catalog, while pg_dump starts in that snapshot. The session
+locks no table: a migration would queue up behind it, and pg_dump behind the migration. Instead it looks for
+schema changes (`collect.definition_changes`) when pg_dump prints its first line, and so has its locks and all
+definitions. Rows are passed on only after that check, so a failed attempt is short. A migration that waits
+for pg_dump's locks is not mistaken for a change.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from hasteward import EngineContext, Question
+from hasteward_sql.postgresql.collect.client import Login, decode, environment, read_only_session
+from hasteward_sql.postgresql.collect.definition_changes import changes_sql
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded
+from hasteward_sql.postgresql.facts.excluded_rows import Name
+from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
+
+#: the timeout of each catalog query
+CATALOG_TIMEOUT_SECONDS: Final = 120
+#: begins the line of a failed attempt that names the objects
+CHANGED: Final = "rewritten, renamed or dropped meanwhile:"
+#: Adds the tables on standard input, up to an empty line: the arguments of an exec are limited to 8 KiB.
+#: pg_dump reads them in the encoding of the dump.
+_WITHOUT_ROWS = 'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-table-data=$t"; done\n'
+#: Arguments: the psql command, the end of its script, the pg_dump command. Input: the password, then psql's.
+#: Descriptor 5 takes the snapshot's name back to pg_dump, or an empty line if psql has failed; 6 takes
+#: pg_dump's exit status. Every subshell has a trap, as `hasteward.streams.wrapper` demands.
+_IN_SNAPSHOT = r"""T() { trap 'exit 143' TERM; }; T
+q=$1 e=$2; shift 2
+IFS= read -r p
+exec 3>&1 4<&0
+r=$(T; : | {
+ T; exec 6>&1 5>/dev/fd/0
+ { T; read -r s && [ -n "$s" ] && printf '%s\n' "$p" | "$@" "--snapshot=$s"; echo $? >&6; } | {
+  T; c=$(T; { T; cat <&4; read -r l && echo "$l" >&3; printf %s "$e"; } | { T; eval "$q"; echo >&5; })
+  case $c in (*true) cat && printf '\0%s' "$c" ;; (*) false ;; esac
+ } >&3
+}) && exit "${r:-1}"
+"""
+#: Prints "true" if nothing has changed, or else the changes to stderr, through cat: psql 12 has no \warn.
+_CHECK_CHANGES = (
+    f"\\gset\n\\if :same\n\\echo true\n\\else\n\\o |cat >&2\n\\qecho {CHANGED} :changed\n\\o\n\\endif\n"
+)
+
+
+def content_argv(database: str, encoding: str) -> list[str]:
+    """Return the pg_dump command for the content of a database, without environment and login options."""
+    # Owners and privileges have their own section, so that an unprivileged role can load the content. The
+    # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
+    plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
+    our_schemas = (f"{NEW_PREFIX}*", f"{OLD_PREFIX}*", AIDS_SCHEMA)
+    return ["pg_dump", *plain, *(f"--exclude-schema={pattern}" for pattern in our_schemas)]
+
+
+def dump_command(
+    context: EngineContext,
+    login: Login,
+    row: Mapping[str, Any],
+    options: Sequence[str],
+    *,
+    without_rows: Sequence[Name],
+    statements: Sequence[str],
+) -> Question:
+    """Return the command that dumps the database in `row`, together with its standard input.
+
+    A second session runs the catalog queries in `statements` in pg_dump's snapshot. Without `statements`,
+    pg_dump runs alone. `options` are for pg_dump.
+    """
+    name = str(row["datname"])
+    encoding = str(row["encoding_name"])
+    listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in without_rows)
+    feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
+    if statements:
+        psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", conninfo(name)]
+        shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _CHECK_CHANGES]
+        feed += f"{login.password}\n{login.feed}{_catalog_script(login, statements, without_rows)}"
+    else:
+        shell = [f'{_WITHOUT_ROWS}exec "$@"', "sh"]
+        feed += login.feed
+    # server messages are parsed, so they must be in English
+    argv = [*environment(context, "lc_messages=C", *login.settings, login=login), "sh", "-c", *shell]
+    return Question(login.place, [*argv, *content_argv(name, encoding), *options], feed)
+
+
+def _catalog_script(login: Login, statements: Sequence[str], without_rows: Sequence[Name]) -> str:
+    """Return the psql script that exports a snapshot for pg_dump and runs `statements` in it.
+
+    The last query looks for schema changes in a new snapshot. It is left unterminated, so that it runs only
+    when the shell appends `_CHECK_CHANGES`, after pg_dump has taken its locks.
+    """
+    return "".join(
+        [
+            read_only_session(login, CATALOG_TIMEOUT_SECONDS),
+            ANY_BYTES,
+            "BEGIN ISOLATION LEVEL REPEATABLE READ;\nSELECT pg_export_snapshot() \\g /dev/fd/5\n",
+            "DEALLOCATE ALL;\n",  # a pooler need not reset its sessions
+            f"PREPARE changes AS {changes_sql(without_rows)};\nEXECUTE changes('{{}}') \\gset\n",
+            *(f"{sql.strip()};\n\\echo ,\n" for sql in statements),
+            "COMMIT \\; EXECUTE changes(:'objects')\n",
+        ]
+    )
+
+
+def parse_catalog_results(login: Login, appendix: bytes) -> list[Any]:
+    """Return the results of the catalog queries, which follow the dump as ``{...},{...},true``.
+
+    The final ``true`` confirms that the schema has not changed, and is dropped.
+    """
+    *documents, _unchanged = decode(b"[%b]" % appendix, login)
+    return list(documents)

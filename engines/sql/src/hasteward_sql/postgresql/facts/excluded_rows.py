@@ -1,0 +1,131 @@
+"""Finds the tables that ``--exclude-table-data`` matches, and the foreign keys that this breaks. Pure.
+
+A pattern is TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE, each part with the wildcards of a shell. A table
+includes its partitions and the tables that inherit from it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any
+
+from hasteward import InvalidInput
+from hasteward_sql.postgresql.facts.encoding import codec_of, printable
+from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, unquoted
+
+Row = Mapping[str, Any]
+Name = tuple[str, str]
+
+_PARTS = 3
+_ADD_KEY = re.compile(rb"ALTER TABLE (?:ONLY )?(%s)\s+ADD CONSTRAINT (%s) FOREIGN KEY " % (QUALIFIED, NAME))
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKey:
+    """A foreign key from a table with rows into one without."""
+
+    table: Name
+    name: str
+    into: Name
+    partitioned: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ExcludedRows:
+    """The `tables` of a database whose rows are excluded, and the foreign `keys` that refer to them.
+
+    `matched` holds the patterns that matched at least one table.
+    """
+
+    tables: tuple[Name, ...] = ()
+    keys: tuple[ForeignKey, ...] = ()
+    matched: frozenset[str] = frozenset()
+
+
+def check_pattern(pattern: str) -> None:
+    """Raise InvalidInput unless `pattern` has one to three non-empty parts, separated by dots."""
+    parts = pattern.split(".")
+    if len(parts) > _PARTS or not all(parts):
+        raise InvalidInput(
+            f"--exclude-table-data {pattern!r} is not TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE",
+            hint="* and ? are wildcards; write ? for a dot within a name",
+            code="option.invalid",
+        )
+
+
+def without_rows(
+    database: str, tables: Sequence[Row], keys: Sequence[Row], patterns: Sequence[str]
+) -> ExcludedRows:
+    """Return the tables whose rows `patterns` exclude, and the foreign keys from kept rows into them.
+
+    `tables` and `keys` are catalog rows of `database`, as `dump.selection` reads them.
+    """
+    by_oid = {row["oid"]: row for row in tables}
+    names: dict[int, Name] = {oid: (row["schema"], row["name"]) for oid, row in by_oid.items()}
+    excluded: set[int] = set()
+    matched = set()
+    for pattern in patterns:
+        hits = [oid for oid, name in names.items() if _matches(pattern, (database, *name))]
+        for oid in hits:
+            family = _with_descendants(by_oid, oid, inheritance=True)
+            # pg_dump gets one name on each line, so a table with a line break in its name keeps its rows.
+            excluded.update(member for member in family if _is_one_line(names[member]))
+        if excluded.intersection(hits):
+            matched.add(pattern)
+    broken_keys = []
+    for key in keys:
+        table = key["table"]
+        refers_to_excluded = _leaf_tables(by_oid, key["into"]) & excluded
+        if refers_to_excluded and not _leaf_tables(by_oid, table).issubset(excluded):
+            broken_keys.append(
+                ForeignKey(names[table], key["name"], names[key["into"]], by_oid[table]["partitioned"])
+            )
+    return ExcludedRows(tuple(sorted(names[oid] for oid in excluded)), tuple(broken_keys), frozenset(matched))
+
+
+def _with_descendants(tables: Mapping[int, Row], oid: int, *, inheritance: bool) -> Iterator[int]:
+    """Yield the OIDs of a table and its partitions; with `inheritance` also of the tables that inherit."""
+    if oid not in tables:
+        return
+    yield oid
+    if inheritance or tables[oid]["partitioned"]:
+        for child in tables[oid]["children"]:
+            yield from _with_descendants(tables, child, inheritance=inheritance)
+
+
+def _leaf_tables(tables: Mapping[int, Row], oid: int) -> set[int]:
+    """Return the OIDs of the tables that store a table's rows: itself, or its leaf partitions."""
+    family = _with_descendants(tables, oid, inheritance=False)
+    return {member for member in family if not tables[member]["partitioned"]}
+
+
+def not_valid(statement: bytes, keys: Collection[Sequence[str]], encoding: str) -> bytes:
+    """Append NOT VALID to `statement` if it adds one of the foreign `keys` (schema, table, name).
+
+    These keys refer to rows that the backup has excluded, so validating them would fail the restore.
+    """
+    if match := _ADD_KEY.match(statement):
+        parts = (*unquoted(match[1]), *unquoted(match[2]))
+        if [part.decode(codec_of(encoding), "replace") for part in parts] in keys:
+            return statement.removesuffix(b";\n") + b" NOT VALID;\n"
+    return statement
+
+
+def shown(name: Name) -> str:
+    """Return ``schema.table``, in the form that ``--table`` accepts."""
+    return printable(".".join(name))
+
+
+def _matches(pattern: str, name: Sequence[str]) -> bool:
+    """Return whether `pattern` matches (database, schema, table). A shorter pattern matches the last
+    parts.
+    """
+    return all(map(fnmatchcase, reversed(name), reversed(pattern.split("."))))
+
+
+def _is_one_line(name: Name) -> bool:
+    """Return whether the name has no line break. The appended dot reveals a line break at its end."""
+    return len(f"{name[0]}.{name[1]}.".splitlines()) == 1

@@ -1,0 +1,1 @@
+"""Loads whole databases beside the live databases."""

@@ -1,0 +1,131 @@
+"""Starts the subscriptions of a restored database that is no copy, and checks that pg_cron runs its jobs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from hasteward import EngineContext, RunFailed, StepDone, Warned
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.names import CRON
+from hasteward_sql.postgresql.restore.model import DatabaseRestore
+from hasteward_sql.postgresql.restore.scripts.copies import OF_DATABASE
+from hasteward_sql.postgresql.restore.server.swap import run_as_superuser
+
+#: How long to wait for a worker. The server starts one at most every five seconds.
+_WAIT_SECONDS = 15
+_SLOTS = f"SELECT coalesce(json_object_agg(subname, subslotname), '{{}}') {OF_DATABASE}"
+_CRON_IS_SET_UP = (
+    "SELECT to_json(EXISTS (SELECT FROM pg_settings"
+    " WHERE name = 'cron.database_name' AND setting = current_database()))"
+)
+_CRON_RUNS = "FROM pg_stat_activity WHERE backend_type ~ '^pg_cron' AND datname = current_database()"
+
+
+def _enabled_subscriptions(item: DatabaseRestore) -> list[str]:
+    """Return the subscriptions that were enabled at the time of the backup.
+
+    Older backups do not record that, so all their subscriptions count as enabled.
+    """
+    return [name for name in item.subscriptions if item.entry.get("subscriptions", {}).get(name, True)]
+
+
+def notes(items: Sequence[DatabaseRestore]) -> Iterator[str]:
+    """Yield the plan's warnings about the subscriptions that the restore will resume."""
+    for item in items:
+        if not item.subscribes:
+            continue
+        for name in _enabled_subscriptions(item):
+            yield (
+                f"subscription {name} of {item.name} goes on from its slot on the publisher: changes that the"
+                " original received after this backup are not sent again, and stay MISSING here"
+            )
+            if "subscriptions" not in item.entry:
+                yield f"the backup does not say whether subscription {name} was enabled; it is taken to be"
+
+
+def start(context: EngineContext, login: Login, items: Sequence[DatabaseRestore]) -> Iterator[str]:
+    """Resume subscriptions and check pg_cron in the restored databases, except in copies. Needs a superuser.
+
+    Yields an instruction for each thing that does not run. The restore is complete, so errors only warn.
+    """
+    if not login.superuser:
+        return
+    for item in items:
+        if item.copy:
+            continue
+        try:
+            if _enabled_subscriptions(item):
+                yield from _resume_subscriptions(context, login, item)
+            if item.uses(CRON):
+                yield from _check_cron(context, login, item)
+        except RunFailed as error:
+            text = f"check whether the subscriptions and jobs of {item.name} run: {error.message}"
+            context.reporter.emit(Warned("restore.workers", text))
+
+
+def _resume_subscriptions(context: EngineContext, login: Login, item: DatabaseRestore) -> Iterator[str]:
+    """Resume the database's subscriptions from their original slots, if the original database is gone.
+
+    A subscription that receives nothing is disabled again. For each that stays off, this yields a line with
+    the SQL that starts it.
+    """
+    slots = query(context, login, _SLOTS, database=item.name)
+    for name in _enabled_subscriptions(item):
+        if not slots.get(name):
+            continue
+        what = f"subscription {name} in {item.name}"
+        alter = f"ALTER SUBSCRIPTION {identifier(name)}"
+        own_slot = f"{alter} SET (slot_name = {literal(slots[name])});"
+        # A dump lacks the subscription's list of tables, which can be fetched only while it is enabled. Until
+        # then its worker would discard the changes in the slot, so it gets a slot name that does not exist.
+        script = (
+            f"{alter} SET (slot_name = 'hasteward_none'); {alter} ENABLE;"
+            f" {alter} REFRESH PUBLICATION WITH (copy_data = false); {own_slot}"
+        )
+        if not item.subscribes:
+            yield f"{what}, if its original is gone: {script}"
+            continue
+        receiving = (
+            "FROM pg_stat_subscription WHERE received_lsn IS NOT NULL"
+            f" AND subid IN (SELECT oid {OF_DATABASE} AND subname = {literal(name)})"
+        )
+        failure = f"its slot {slots[name]} is missing or in use, or a change fails: see the server's log"
+        try:
+            with_timeout = f"SET statement_timeout = '{_WAIT_SECONDS}s';\n{script}\n"
+            run_as_superuser(context, login, with_timeout, "its start", database=item.name)
+            if _wait_for_row(context, login, item, receiving):
+                failure = ""
+        except RunFailed as error:
+            failure = error.message
+        finally:
+            if failure:
+                # Left enabled, it would take the slot of a running original as soon as that restarts.
+                stop = f"{alter} DISABLE; {own_slot}\n"
+                run_as_superuser(context, login, stop, f"disabling {what}", database=item.name)
+        if failure:
+            context.reporter.emit(Warned("restore.subscription", f"{what} stays off: {failure}"))
+            yield f"{what}, once its publisher answers and has the slot {slots[name]} free: {script}"
+        else:
+            context.reporter.emit(StepDone("restore", f"{what} receives changes"))
+
+
+def _check_cron(context: EngineContext, login: Login, item: DatabaseRestore) -> Iterator[str]:
+    """Yield an instruction if pg_cron's scheduler is not configured for the database, or is not running.
+
+    A swap terminates the scheduler, and older versions of pg_cron do not start it again.
+    """
+    if not query(context, login, _CRON_IS_SET_UP, database=item.name):
+        setting = f"cron.database_name = {literal(item.name)}"
+        yield f"jobs of pg_cron in {item.name}: preload pg_cron, set {setting}, and restart the server"
+    elif not _wait_for_row(context, login, item, _CRON_RUNS):
+        yield f"jobs of pg_cron in {item.name}: restart the server, because their scheduler has ended"
+
+
+def _wait_for_row(context: EngineContext, login: Login, item: DatabaseRestore, from_clause: str) -> bool:
+    """Poll the database once a second until `from_clause` matches a row. Return False on a timeout."""
+    for _ in range(_WAIT_SECONDS):
+        if query(context, login, f"SELECT count(*) {from_clause}", database=item.name):
+            return True
+        context.clock.sleep(1)
+    return False

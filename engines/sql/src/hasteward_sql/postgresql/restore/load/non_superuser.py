@@ -1,0 +1,190 @@
+"""Loads a database with a login that is not a superuser.
+
+The login replays the dump itself, and gives each object to its owner if it is a member of that role.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import cached_property
+from typing import Any
+
+from hasteward import RunFailed
+from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, encoded, printable
+from hasteward_sql.postgresql.facts.errors import sqlstate, what_to_provide
+from hasteward_sql.postgresql.facts.quoting import do_block, identifier, literal
+from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
+from hasteward_sql.postgresql.restore.edits.attempts import AttemptedContent, procedure
+from hasteward_sql.postgresql.restore.edits.search_path import ApplicationPath
+from hasteward_sql.postgresql.restore.load.database import DatabaseLoader
+from hasteward_sql.postgresql.restore.scripts.databases import (
+    create_database,
+    disable_encoding_conversion,
+    prepare_database,
+)
+from hasteward_sql.postgresql.restore.scripts.load_triggers import widening
+
+#: Only a superuser may name SUPERUSER, REPLICATION and BYPASSRLS, even with NO in front.
+_ATTRIBUTES = re.compile(
+    rb"WITH (?:NO)?SUPERUSER( \w*INHERIT \w*CREATEROLE \w*CREATEDB \w*LOGIN) \w*REPLICATION \w*BYPASSRLS"
+)
+_OWNER = re.compile(
+    rb"(?:ALTER .* OWNER TO (%s);|ALTER DEFAULT PRIVILEGES FOR ROLE (%s) .*)\n" % (NAME, NAME), re.DOTALL
+)
+#: Up to PostgreSQL 14, the schema public belongs to the bootstrap superuser, in the new database too.
+_PUBLIC_SCHEMA_OWNER = b"ALTER SCHEMA public OWNER TO "
+#: Grants CREATE to PUBLIC briefly. The new owner of an object needs it on the schema (of a publication, on
+#: the database), and privileges are restored later. Nobody else can connect, or sees it before the commit.
+_GRANT_CREATE = b"""
+SELECT string_agg(format('GRANT CREATE ON %s TO PUBLIC;', what), '') AS open,
+ string_agg(format('REVOKE CREATE ON %s FROM PUBLIC;', what), '') AS close
+FROM (SELECT format('SCHEMA %I', nspname) FROM pg_namespace WHERE nspname !~ '^pg_'
+  AND pg_has_role(nspowner, 'USAGE') AND NOT has_schema_privilege('public', oid, 'CREATE')
+ UNION ALL SELECT format('DATABASE %I', datname) FROM pg_database WHERE datname = current_database()
+  AND pg_has_role(datdba, 'USAGE') AND NOT has_database_privilege('public', oid, 'CREATE')
+  AND EXISTS (SELECT FROM pg_publication)) closed(what) \\gset
+\\if :{?open}
+:open
+\\endif
+"""
+_REVOKE_CREATE = b"\\if :{?close}\n:close\n\\endif\n"
+_FOR_SUPERUSERS = ("SET session_replication_role", "RESET session_replication_role", "SELECT set_config(")
+#: The SQLSTATE classes for an object that is denied, missing or a duplicate.
+_OBJECT_ERRORS = ("42", "3F", "2F")
+
+
+def owner_in(statement: bytes) -> str:
+    """Return the role in ``ALTER ... OWNER TO role;`` or ``ALTER DEFAULT PRIVILEGES FOR ROLE role ...``.
+
+    Only a member of that role can run the statement. Returns "" for other statements, and for the schema
+    public, which may belong to the bootstrap superuser anyway.
+    """
+    if statement.startswith(_PUBLIC_SCHEMA_OWNER):
+        return ""
+    match = _OWNER.fullmatch(statement)
+    if not match:
+        return ""
+    role = unquoted(match[1] or match[2])[0]
+    return printable(decoded(role))
+
+
+def role_script(stored: bytes) -> bytes:
+    """Return a role's stored SQL without SUPERUSER, REPLICATION and BYPASSRLS, which need a superuser."""
+    return _ATTRIBUTES.sub(rb"WITH\1", stored)
+
+
+def _tolerate_provider_extensions(statement: bytes) -> bytes:
+    """Adapt a statement of the dump to extensions that the provider has already installed.
+
+    The schema of such an extension exists, and the login may not comment on the extension.
+    """
+    if statement.startswith(b"CREATE SCHEMA "):
+        return statement.replace(b"SCHEMA", b"SCHEMA IF NOT EXISTS", 1)
+    return b"" if statement.startswith(b"COMMENT ON EXTENSION ") else statement
+
+
+class NonSuperuserLoader(DatabaseLoader):
+    """Loads a database as a login that is not a superuser.
+
+    Such a login cannot create event triggers, so the search path is set by editing the dump's statements.
+    """
+
+    @property
+    def resumed(self) -> bytes:
+        """The SQL that a later session needs first: the temporary procedure for statements that may fail."""
+        return procedure(denied=True) if self._target.leave_out else b""
+
+    @cached_property
+    def _attempted(self) -> AttemptedContent:
+        """The edit that lets statements fail if the login is denied their objects."""
+        return AttemptedContent()
+
+    @property
+    def widen(self) -> bytes:
+        """The statement that sets the search path of the application, in the encoding of the dump."""
+        return do_block(widening(self.item).encode(codec_of(self.item.entry["encoding"]), "replace"))
+
+    def _combined_edit(self) -> Edit:
+        """Return all edits as one function.
+
+        It also sets the search path if the dump may have functions.
+        """
+        edit = super()._combined_edit() or bytes
+        return ApplicationPath(edit, self.widen) if self.item.may_have("functions") else edit
+
+    def _edits(self) -> Iterator[Edit]:
+        """Yield the usual edits of the dump's statements, then the edits that a non-superuser needs."""
+        yield from super()._edits()
+        yield _tolerate_provider_extensions
+        if self._target.leave_out:
+            yield self._attempted
+
+    def create(self, *, rows: bool = True) -> None:  # noqa: ARG002  only a scratch server has no rows
+        """Create the empty database."""
+        item = self.item
+        login = self._destination.login
+        script = create_database(item, self._context.run.id, self._destination.server.major, login.user)
+        script += prepare_database(login, item, leave_out=self._target.leave_out)
+        self.begun = True
+        with self._server_objects_lock():
+            self._run_script(script, f"creating {item.name}")
+
+    def with_hint(self, error: RunFailed) -> RunFailed:
+        """Return `error` with a hint if an object was denied or missing, unless a better hint applies."""
+        hint = f"--force leaves out what {self._destination.login.user} cannot create"
+        if self._target.leave_out:
+            hint = (
+                "no table is left out, nor its row security: have a superuser provide what it needs,"
+                " or restore other tables one by one with --table"
+            )
+        better_hint = error.hint or what_to_provide(error.message, "")
+        if better_hint or not sqlstate(error.message).startswith(_OBJECT_ERRORS):
+            return error
+        return RunFailed(error.message, hint=hint, code=error.code)
+
+    def _edit_privileges(self, section: bytes, edit: Edit) -> bytes:
+        """Rewrite the ``rights`` section for a login that is not a superuser, and apply `edit` to it.
+
+        Statements for superusers, and for owners that the login is no member of, are dropped. PUBLIC has
+        CREATE from the first BEGIN to the first GRANT or REVOKE, because a new owner needs it. The login may
+        grant on all that it has loaded, so a grant that is denied concerns another object, and is ignored.
+        """
+        self._attempted.end()
+        lines = []
+        pending_grant = _GRANT_CREATE
+        pending_revoke = _REVOKE_CREATE
+        for part, statement in parts([section]):
+            text = decoded(statement)
+            owner = owner_in(statement)
+            if (
+                part is not Part.STATEMENT
+                or owner in self._target.foreign
+                or text.startswith(_FOR_SUPERUSERS)
+            ):
+                continue
+            if text == "BEGIN;\n":
+                lines.append(pending_grant)
+                pending_grant = b""
+            elif text.startswith(("GRANT ", "REVOKE ")):
+                lines.append(pending_revoke)
+                pending_revoke = b""
+            if not owner and text.startswith(("ALTER ", "DO ", "GRANT ", "REVOKE ", "SET LOCAL ")):
+                body = f"BEGIN {text} EXCEPTION WHEN insufficient_privilege THEN NULL; END"
+                text = f"DO {literal(body)};\n"
+            lines.append(edit(encoded(text)))
+        return b"".join([*lines, pending_revoke])
+
+    def last_steps(self, findings: Mapping[str, Any]) -> str:  # noqa: ARG002  no trigger has found anything
+        """Switch off a copy's jobs and run ANALYZE if needed. Return the script that finishes the database.
+
+        The script restores the privileges, compares the object counts, and hands the database to its owner.
+        """
+        self._switch_off_copy()
+        self._analyse()
+        alter = f"ALTER DATABASE {identifier(self.item.loaded_as)}"
+        script = self.rights() + disable_encoding_conversion(self._destination.login) + self.comparison()
+        # The connection limit comes last, because it locks out this login too.
+        return (
+            f"{script}{alter} CONNECTION LIMIT 0;\n{alter} OWNER TO {identifier(self.item.entry['owner'])};\n"
+        )

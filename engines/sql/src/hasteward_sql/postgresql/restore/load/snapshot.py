@@ -1,0 +1,276 @@
+"""Loads the snapshot into new databases beside the live ones, several at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from itertools import takewhile
+
+from hasteward import (
+    EngineContext,
+    Piece,
+    RestoreSource,
+    Section,
+    SectionBytes,
+    SkippedObject,
+    StepDone,
+    Unproven,
+    Workers,
+    short,
+)
+from hasteward_sql.formatting import counted
+from hasteward_sql.postgresql.collect.client import SETTINGS, application_name, feed_section, query
+from hasteward_sql.postgresql.facts.memberships import grant_or_fallback, grants_in_order
+from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql.facts.spans import Span, parse_spans, work_of
+from hasteward_sql.postgresql.names import section_keys
+from hasteward_sql.postgresql.restore.load.content import StagedLoad, load_whole
+from hasteward_sql.postgresql.restore.load.database import DatabaseLoader, SharedLoadState
+from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader, role_script
+from hasteward_sql.postgresql.restore.model import DatabaseRestore, LoadSessions, PreparedRestore
+from hasteward_sql.postgresql.restore.scripts import timescale
+from hasteward_sql.postgresql.restore.scripts.replay import replay_command
+from hasteward_sql.postgresql.restore.server.cleanup import drop_created, role_states
+from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role
+from hasteward_sql.postgresql.restore.server.swap import run_as_superuser
+
+#: Creating and finishing a database take about as long as loading so many bytes of rows.
+_DATABASE_WORK = 16 * 1024 * 1024
+#: One psql process creates, or finishes, up to this many small databases.
+_BATCH = 8
+
+
+def _spans(item: DatabaseRestore) -> list[Span]:
+    """Return the spans at which the dump can be split for a parallel load; none if it needs a single session.
+
+    TimescaleDB's makers advise against loading it through several sessions.
+    """
+    return [] if timescale.uses(item) else parse_spans(item.entry.get("spans", ()), item.section.length)
+
+
+def item_work(item: DatabaseRestore) -> int:
+    """Estimate the work of loading the database's content, in the bytes that `facts.spans` counts."""
+    return work_of(_spans(item)) or item.section.length
+
+
+def _is_small(item: DatabaseRestore) -> bool:
+    """Return whether loading the content takes less time than creating and finishing the database.
+
+    A database with materialized views is never small, because the dump does not show their size.
+    """
+    views = (item.entry["counts"] or {}).get("materialized_views")
+    return views == 0 and item_work(item) < _DATABASE_WORK
+
+
+def sessions_for(items: Sequence[DatabaseRestore], usual: LoadSessions) -> LoadSessions:
+    """Return the `usual` number and settings of sessions, or their variant for many small databases."""
+    if usual.for_small and len(items) > _BATCH and all(map(_is_small, items)):
+        return usual.for_small
+    return usual
+
+
+def _finish_batch(workers: Workers, batch: dict[DatabaseLoader, Piece]) -> None:
+    """Schedule the final steps of the databases in `batch` for when their loads have ended; empty `batch`."""
+    databases = list(batch)
+
+    def finish() -> None:
+        """Give all databases of the batch to their owners in one psql process, and report the progress."""
+        databases[0].finish(*databases[1:])
+        workers.advance(len(databases) * _DATABASE_WORK)
+
+    if batch:
+        workers.start(finish, after=batch.values())
+    batch.clear()
+
+
+class SnapshotLoader:
+    """Loads one snapshot, and remembers what it created so that it can be removed again."""
+
+    def __init__(self, context: EngineContext, target: PreparedRestore) -> None:
+        self._context = context
+        self._target = target
+        self._destination = target.swap_context.destination
+        self._shared = SharedLoadState()
+        self._created_roles: list[str] = []
+        self._role_states: dict[str, str] = {}
+        self._databases: list[DatabaseLoader] = []
+        self._creations: dict[DatabaseLoader, Piece] = {}
+        self.checks: list[str] = []
+        self.switched_off: list[str] = []
+
+    @property
+    def skipped(self) -> list[SkippedObject]:
+        """The objects of all databases that could not be created and were skipped."""
+        objects = []
+        for database in self._databases:
+            objects += database.skipped
+        return objects
+
+    def script(self, script: str, what: str) -> None:
+        """Run a script as superuser."""
+        run_as_superuser(self._context, self._destination.login, script, what)
+
+    def database(self, item: DatabaseRestore) -> DatabaseLoader:
+        """Create and register the loader of `item`. A superuser normally loads through a temporary role."""
+        is_superuser = self._destination.login.superuser
+        role = None
+        if is_superuser and not self._target.as_superuser:
+            role = LoadRole.of(self._context.run.job, len(self._databases) + 1)
+        loader_class = DatabaseLoader if is_superuser else NonSuperuserLoader
+        loader = loader_class(self._context, self._target, item, role, self._shared)
+        self._databases.append(loader)
+        return loader
+
+    def load(self, source: RestoreSource) -> None:
+        """Load the selected roles and databases, collect the results, and drop the temporary roles."""
+        target = self._target
+        databases = {item.dumped_as: self.database(item) for item in target.items}
+        wanted = set(target.role_keys)
+        for name in databases:
+            wanted.update(section_keys(name))
+        sizes = {section.key: section.length for section in source.manifest.sections if section.key in wanted}
+        work = sum(item_work(item) + _DATABASE_WORK for item in target.items)
+        dump_bytes = sum(item.section.length for item in target.items)
+        if self._context.tuning.parallel or any(_spans(item) for item in target.items):
+            self._context.reporter.emit(
+                StepDone("restore", f"up to {counted(target.sessions.count, 'session')}")
+            )
+        with Workers(
+            self._context, target.sessions.count, stop=self._terminate_sessions, work=work, about=dump_bytes
+        ) as workers:
+            count = self._load_sections(workers, source, sizes.keys(), databases)
+        if count != len(sizes):
+            raise Unproven(f"the snapshot delivered {count} of {len(sizes)} sections")
+
+        self.checks += [database.check for database in self._databases if database.check]
+        for database in self._databases:
+            self.checks += database.advanced
+            self.switched_off += database.switched_off
+        self.checks.append(f"{count} sections verified by digest in {self._destination.texts.where}")
+        if names := self._load_role_names():
+            self.script("".join(map(drop_role, names)), f"dropping role {names[0]}")
+
+    def _load_sections(
+        self,
+        workers: Workers,
+        source: RestoreSource,
+        keys: Collection[str],
+        databases: Mapping[str, DatabaseLoader],
+    ) -> int:
+        """Load or schedule each section in its stored order, and return the number of sections.
+
+        Roles are stored before the databases that need them. The last section of a database is ``rights``;
+        after it the database is finished, by itself or in a batch of small databases.
+        """
+        count = 0
+        content_tasks: dict[DatabaseLoader, Piece] = {}
+        batch: dict[DatabaseLoader, Piece] = {}
+        for section, stored in source.read(keys):
+            count += 1
+            if section.key in self._target.role_keys:
+                self._restore_role(section, stored)
+                continue
+            database = databases[section.name]
+            if section.kind == "database":
+                if not content_tasks:
+                    self._complete_roles()
+                content_tasks[database] = self._start(workers, database, section, stored)
+                continue
+            database.sections[section.kind] = b"".join(map(bytes, stored))
+            if section.kind != "rights":
+                continue
+            if self._can_batch(database.item):
+                batch[database] = content_tasks[database]
+                if len(batch) == _BATCH:
+                    _finish_batch(workers, batch)
+            else:
+                _finish_batch(workers, {database: content_tasks[database]})
+        _finish_batch(workers, batch)
+        return count
+
+    def _start(
+        self, workers: Workers, database: DatabaseLoader, section: Section, stored: SectionBytes
+    ) -> Piece:
+        """Schedule the creation of a database and the load of its content. Return the task that ends last."""
+        created = self._creation_task(workers, database)
+        item = database.item
+        # Unless the user has asked for one session, even a single session loads by stages, to show progress.
+        spans = [] if self._context.tuning.parallel == 1 else _spans(item)
+        if spans:
+            return StagedLoad(workers, database, stored, created).start(spans)
+        return load_whole(workers, database, section, stored, after=created, work=item_work(item))
+
+    def _creation_task(self, workers: Workers, database: DatabaseLoader) -> Piece:
+        """Return the task that creates `database`, and schedule that task if it does not exist yet.
+
+        If there are many small databases, one task creates a batch of them. The first database is created
+        alone, so that a rejected login leaves no other database behind.
+        """
+        if database in self._creations:
+            return self._creations[database]
+        if self._creations and len(self._databases) > _BATCH and self._can_batch(database.item):
+            waiting = [loader for loader in self._databases if loader not in self._creations]
+            waiting.sort(key=lambda loader: loader.item.section.offset)
+            batch = list(takewhile(lambda loader: self._can_batch(loader.item), waiting[:_BATCH]))
+            first = next(iter(self._creations.values()))
+            piece = workers.start(partial(database.create_with, batch[1:]), after=[first])
+        else:
+            batch = [database]
+            piece = workers.start(database.create)
+        self._creations.update(dict.fromkeys(batch, piece))
+        return piece
+
+    def _can_batch(self, item: DatabaseRestore) -> bool:
+        """Return whether the database may be created and finished in a batch with other small databases.
+
+        psql needs two connections to go from one database to the next, which only a superuser is sure to get.
+        """
+        return self._destination.login.superuser and _is_small(item)
+
+    def _restore_role(self, section: Section, stored: SectionBytes) -> None:
+        """Replay the section of a role or of its settings, and remember a created role for `undo`."""
+        context = self._context
+        login = self._destination.login
+        dumped = b"".join(map(bytes, stored))
+        script = dumped if login.superuser else role_script(dumped)
+        argv = replay_command(context, self._destination, login, "", (), settings=SETTINGS)
+        what = f"the load of {section.kind} {section.name}"
+        feed_section(context, login, argv, [script], what=what, short=True)
+        # Only after success: if somebody else has created the role meanwhile, `undo` must not drop it.
+        if section.kind == "role":
+            self._created_roles.append(section.name)
+
+    def _complete_roles(self) -> None:
+        """Give the new roles their memberships and settings, before the databases that need them are loaded.
+
+        The state of the roles is remembered, so that `undo` drops no role that somebody has started to use.
+        """
+        rows = grants_in_order(self._target.grants, self._target.swap_context.superuser)
+        if rows:
+            major = self._destination.server.major
+            script = "\n".join(["BEGIN;", *(grant_or_fallback(row, major) for row in rows), "COMMIT;", ""])
+            self.script(script, "granting memberships")
+        if self._target.role_settings:
+            self.script("\n".join([*self._target.role_settings, ""]), "the settings of the new roles")
+        if self._created_roles and not self._destination.disposable:
+            self._role_states = role_states(self._context, self._destination.login)
+
+    def _load_role_names(self) -> list[str]:
+        """Return the names of the temporary loading roles that may have been created so far."""
+        return [database.role.name for database in self._databases if database.role and database.begun]
+
+    def _terminate_sessions(self) -> None:
+        """Terminate the sessions of this load.
+
+        They are also matched by role, because code in the dump could change their application name.
+        """
+        roles = ", ".join(["NULL", *map(literal, self._load_role_names())])
+        ours = f"application_name = {literal(application_name(self._context))} OR usename IN ({roles})"
+        others = f"FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND ({ours})"
+        login = self._destination.login
+        end = f"SELECT count(pg_terminate_backend(pid)) {others}"
+        query(short(self._context), login, end, database=login.home)
+
+    def undo(self) -> None:
+        """Drop what this run has created, and report what stays."""
+        drop_created(self._context, self._target, roles=self._created_roles, states=self._role_states)

@@ -1,0 +1,1 @@
+"""Adapts a restore to a login that is not a superuser, as on managed services."""

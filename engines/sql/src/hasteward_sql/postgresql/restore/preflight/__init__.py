@@ -1,0 +1,1 @@
+"""Selects what is restored, and checks it against the server before the plan is shown."""

@@ -1,0 +1,1 @@
+"""Builds the SQL scripts and psql commands of a restore."""

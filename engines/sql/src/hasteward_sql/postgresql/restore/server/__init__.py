@@ -1,0 +1,1 @@
+"""Reads, locks and changes the destination server, for restores, undos and discards."""

@@ -1,0 +1,1 @@
+"""Restores a single table into a live database, and undoes that."""

@@ -1,0 +1,1 @@
+"""Finds the database server of a run, and logs in to it."""

@@ -1,0 +1,180 @@
+"""Reads a backup of directories, whether it is a stream or a tree.
+
+A stream has a tar for each directory. A tree has the directories where they were, with links resolved. Both
+have SQLite databases twice: as they were read, and as the consistent copy that takes their place.
+"""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+from hasteward import InvalidInput, RestoreSource, Section, SectionBytes, TreeSource, Unproven
+from hasteward_standalone.resources import folder_name
+
+#: the kinds of sections
+FILES, SQLITE = "files", "sqlite"
+#: the key of the catalog for the directories that had nothing to save
+EMPTY = "empty"
+_CHUNK_BYTES = 256 * 1024
+#: pax headers that would override the name or the size of a renamed or expanded entry
+_REWRITTEN = ("path", "linkpath", "size", "hdrcharset", "GNU.sparse")
+Chunks = Iterable[bytes | memoryview]
+
+
+@dataclass(frozen=True, slots=True)
+class TarEntry:
+    """An entry of a tar. `path` and `link` (of a hard link) are relative to the directory, which is ""."""
+
+    path: str
+    link: str
+    header: tarfile.TarInfo
+    content: Chunks
+
+    def packed(self, prefix: str) -> Iterator[bytes | memoryview]:
+        """Yield the entry's tar header, content and padding, with its name placed below `prefix`."""
+        header = self.header
+        header.name = f"{prefix}/{self.path}".rstrip("/")
+        if header.islnk():
+            header.linkname = f"{prefix}/{self.link}"
+        if header.isreg():
+            header.type = tarfile.REGTYPE  # a sparse file is written in full
+        header.pax_headers = {
+            name: value for name, value in header.pax_headers.items() if not name.startswith(_REWRITTEN)
+        }
+        yield header.tobuf(tarfile.PAX_FORMAT, "utf-8")
+        yield from self.content
+        yield bytes(-header.size % tarfile.BLOCKSIZE)
+
+
+#: the end of a tar, as long as a record, so that no reader waits for the rest of one
+END_OF_TAR = bytes(tarfile.RECORDSIZE)
+
+
+class DirectoryBackup:
+    """A backup of directories, opened for reading.
+
+    `sizes` has the size of each directory, and `copies` the length of each SQLite database's consistent copy.
+    """
+
+    def __init__(self, source: RestoreSource) -> None:
+        self.source = source
+        self.catalog = source.manifest.catalog
+        self.tree = source if isinstance(source, TreeSource) else None
+        # older backups have the name of a directory as it was typed
+        self._sections = {folder_name(section.name): section for section in source.manifest.sections}
+        streamed = {name: section.length for name, section in self._sections.items() if section.kind == FILES}
+        self.sizes: dict[str, int] = self.catalog["folders"] if self.tree else streamed
+        self.copies: dict[str, int] = self.catalog.get(SQLITE) or {}
+
+    def databases(self, folder: str) -> list[str]:
+        """Return the relative paths of the SQLite databases in `folder` that have a consistent copy."""
+        return [name.removeprefix(f"{folder}/") for name in self.copies if name.startswith(f"{folder}/")]
+
+    def place(self, name: str) -> str:
+        """Return the path at which the restic tree stores a directory, or the copy of a SQLite database."""
+        return str(self.catalog["directories"].get(name) or self.catalog["copies"][name])
+
+    def sections(self, names: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
+        """Read the named directories and SQLite copies from a streamed backup, each copy after its
+        directory.
+        """
+        return self.source.read([self._sections[name].key for name in names])
+
+    def read(self, names: Collection[str]) -> Iterator[tuple[str, Chunks]]:
+        """Yield each named directory or SQLite copy with its bytes. A directory comes as a tar."""
+        if self.tree is None:
+            yield from ((folder_name(section.name), chunks) for section, chunks in self.sections(names))
+            return
+        for name in names:
+            place = PurePosixPath(self.place(name))
+            # Read the parent of a directory, so that the tar has an entry for the directory itself.
+            with self.tree.read_path(str(place if name in self.copies else place.parent)) as chunks:
+                yield name, chunks
+
+    def entries(self, folder: str, chunks: Chunks) -> Iterator[TarEntry]:
+        """Yield the entries in the tar of `folder`. Read each entry's content before requesting the next."""
+        root = self.place(folder).lstrip("/") if self.tree else "."
+        stream = _Stream(iter(chunks))
+        try:
+            with tarfile.open(fileobj=stream, mode="r|", bufsize=_CHUNK_BYTES, encoding="utf-8") as tar:
+                while (header := tar.next()) is not None:
+                    tar.members.clear()  # type: ignore[attr-defined]  # it would keep every header
+                    path = _relative_to(root, header.name)
+                    if path is not None:
+                        yield TarEntry(
+                            path, _relative_to(root, header.linkname) or "", header, _content(tar, header)
+                        )
+        except tarfile.TarError as error:
+            stream.drain()
+            raise Unproven(f"the tar of {folder} cannot be read: {error}", code="proof.section") from error
+        stream.drain()
+
+    def repacked(self, folder: str, chunks: Chunks, wanted: Callable[[str], bool]) -> Chunks:
+        """Yield a new tar of `folder` with only the `wanted` entries and their parent directories.
+
+        Names begin with ``./``. Raise InvalidInput if a hard link is wanted without the file that it links
+        to.
+        """
+        pending_parents: list[TarEntry] = []
+        for entry in self.entries(folder, chunks):
+            pending_parents = [
+                parent
+                for parent in pending_parents
+                if not parent.path or entry.path.startswith(f"{parent.path}/")
+            ]
+            if entry.path and wanted(entry.path):
+                if entry.header.islnk() and not wanted(entry.link):
+                    raise InvalidInput(
+                        f"{folder}/{entry.path} is a hard link to {folder}/{entry.link}, and needs it",
+                        hint="name both with --include-path",
+                        code="restore.hard_link",
+                    )
+                for parent in pending_parents:
+                    yield from parent.packed(".")
+                yield from entry.packed(".")
+                pending_parents = []
+            elif entry.header.isdir():
+                pending_parents.append(entry)
+        if pending_parents and not pending_parents[0].path:
+            # Nothing was wanted, so the top directory has not been written yet.
+            yield from pending_parents[0].packed(".")
+        yield END_OF_TAR
+
+
+def _relative_to(root: str, name: str) -> str | None:
+    """Return `name` relative to `root`: "" for `root` itself, and None if it is outside."""
+    if name == root:
+        return ""
+    return name.removeprefix(f"{root}/") if name.startswith(f"{root}/") else None
+
+
+def _content(tar: tarfile.TarFile, header: tarfile.TarInfo) -> Iterator[bytes]:
+    """Yield the content of a regular file in chunks, and nothing for other kinds of entries."""
+    file = tar.extractfile(header) if header.isreg() else None
+    if file is None:
+        return
+    while piece := file.read(_CHUNK_BYTES):
+        yield piece
+
+
+class _Stream(io.RawIOBase):
+    """A readable file over an iterator of chunks, for `tarfile`."""
+
+    def __init__(self, chunks: Iterator[bytes | memoryview]) -> None:
+        self._chunks = chunks
+
+    def read(self, _size: int = -1, /) -> bytes:
+        """Return the next chunk that is not empty. The size is ignored: `tarfile` buffers the excess."""
+        for chunk in self._chunks:
+            if chunk:
+                return bytes(chunk)
+        return b""
+
+    def drain(self) -> None:
+        """Read to the end, where the digest is compared."""
+        deque(self._chunks, maxlen=0)

@@ -1,0 +1,163 @@
+"""Finds out which tar a container has, and the options to call it with.
+
+GNU tar saves ACLs, extended attributes (capabilities are one) and sparse files. Other implementations do not,
+and cannot read everything that GNU tar writes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from hasteward import Algorithm, EngineContext, Place, Refused, capture
+from hasteward_standalone.facts.patterns import Patterns, escaped
+
+#: recorded in the catalog of a backup
+GNU, PLAIN = "gnu", "plain"
+_ATTRIBUTES = (
+    "--acls",
+    "--xattrs",
+    "--xattrs-include=user.*",
+    "--xattrs-include=trusted.*",
+    "--xattrs-include=security.capability",
+)
+#: without access times and process id, which would change every header and defeat deduplication
+_CREATE = (
+    "--format=posix",
+    "--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime",
+    *_ATTRIBUTES,
+)
+_KIND = "tar --help 2>&1 | grep -q -- --xattrs-include && echo gnu; exit 0"
+#: prints whether a directory has content that only GNU tar can extract: sparse files, long names, huge files
+_SPECIAL = r"""cd -- "$1" && find . -type f -printf '%b %s %P\n' 2>/dev/null | LC_ALL=C awk '
+$1 * 512 < $2 && $2 > 65536 { s = 1 } length($0) > 90 || $2 > 8000000000 { s = 1 } END { print s + 0 }'"""
+#: For scripts: $x are the options that keep attributes, $c those to create such an archive. Options from the
+#: environment could leave files out or rename them.
+SHELL = f"""unset TAR_OPTIONS
+x= c=
+if tar --help 2>&1 | grep -q -- --xattrs-include; then
+  x='{" ".join(_ATTRIBUTES)}' c=--format=posix
+fi
+"""
+
+
+#: A file that is removed during the backup is ignored, as is a directory whose entries change. A file that
+#: changes while it is read is named on a line ``changed: NAME``; other implementations than GNU tar do not
+#: notice, so there it is every file that was written since tar began. The locale's character set is kept, for
+#: file names.
+READ = r"""
+cd -- "$1" && shift || exit
+LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_MESSAGES=C
+export LC_CTYPE LC_MESSAGES
+unset LC_ALL LANGUAGE TAR_OPTIONS
+begun=$(date +%s)
+exec 3>&1
+said=$(tar "$@" 2>&1 >&3 3>&-)
+status=$?
+exec 3>&-
+case $status:$said in 0:* | [12]:?*) ;; *) printf '%s\n' "$said" >&2; exit "$status" ;; esac
+[ "$1" = --format=posix ] || find . -type f -exec stat -c '%Y %n' {} + 2>/dev/null |
+  awk -v begun="$begun" '$1 > begun { sub(/^[0-9]+/, "changed:"); print }' >&2
+printf '%s\n' "$said" | {
+  failed=
+  while IFS= read -r line; do
+    name=${line#*: }
+    case $line in
+    '' | *': socket ignored' | *'error exit delayed'* | *'failure status due to previous errors') ;;
+    *': ./'*': File removed before we read it' | *': ./'*': No such file or directory')
+      printf '%s\n' "$line" ;;
+    *': File shrank by '*) printf 'changed: %s\n' "${name%: File shrank by *}" ;;
+    *': file changed as we read it')
+      name=${name%: file changed as we read it}
+      [ -d "$name" ] && [ ! -L "$name" ] || line="changed: $name"
+      printf '%s\n' "$line" ;;
+    *) failed="$failed$line
+" ;;
+    esac
+  done
+  printf %s "$failed"
+  [ "$status" = 0 ] || [ -z "$failed" ]
+} >&2 || exit "$status"
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Tar:
+    """The tar of a container; `algorithm` is the digest available there."""
+
+    gnu: bool
+    algorithm: Algorithm
+
+    def create(self, *, special: bool) -> Sequence[str]:
+        """Return the options to create an archive. A `special` directory may have sparse files."""
+        if not self.gnu:
+            return ()
+        return (*_CREATE, "--sparse") if special else _CREATE
+
+    def excluding(
+        self, patterns: Patterns, paths: Sequence[str], spared: Sequence[str] = ()
+    ) -> tuple[list[str], str]:
+        """Return tar's options and standard input that leave out `paths`, except the `spared` paths.
+
+        `paths` are the entries that match `patterns`. A pattern for a single name becomes an option, which
+        every tar understands, unless it matches a spared path or the directory itself ("."). The remaining
+        paths are listed on standard input.
+        """
+        name_patterns = []
+        for pattern in patterns.relative:
+            is_single_name = re.fullmatch(r"\*\*/[^/]+", pattern)
+            matches = Patterns((pattern,)).matches
+            if is_single_name and not any(matches(path) for path in (".", *spared)):
+                name_patterns.append(pattern)
+        by_name = Patterns(tuple(name_patterns))
+        excluded = sorted(set(paths) - set(spared))
+        feed = "\n".join(_exclusion_line(path) for path in excluded if not by_name.matches(path))
+        flags = ["--no-wildcards-match-slash"] if self.gnu else []
+        flags += [f"--exclude={pattern.removeprefix('**/')}" for pattern in name_patterns]
+        if feed:
+            flags += ["-X", "/dev/stdin"]
+        return flags, feed
+
+    @property
+    def extract(self) -> Sequence[str]:
+        """The options to extract an archive with all attributes."""
+        return _ATTRIBUTES if self.gnu else ()
+
+
+def _exclusion_line(path: str) -> str:
+    """Return the line of a ``tar -X`` file that excludes `path`.
+
+    tar would drop a trailing space, so that becomes ``[ ]``. Line breaks and tabs become ``?``.
+    """
+    line = re.sub(r" \Z", "[ ]", f"./{escaped(path)}")
+    return re.sub(r"[^\S ]", "?", line)
+
+
+def find_tar(context: EngineContext, where: Place) -> Tar:
+    """Detect whether the tar in `where` is GNU tar."""
+    answer = capture(context, where, ["sh", "-c", _KIND])
+    return Tar(answer.stdout.strip() == b"gnu", answer.algorithm)
+
+
+def needs_gnu_tar(context: EngineContext, where: Place, folder: str) -> bool:
+    """Return whether only GNU tar could extract an archive of this directory. True if unknown."""
+    answer = capture(context, where, ["sh", "-c", _SPECIAL, "sh", folder])
+    return answer.stdout.strip() != b"0"
+
+
+def check_readable(tar: Tar, where: Place, *, special: bool) -> list[str]:
+    """Return notes on what this tar cannot restore from an archive of GNU tar.
+
+    Raise Refused if the archive is `special` (sparse files, long names), because the files would be damaged.
+    """
+    if tar.gnu:
+        return []
+    if special:
+        raise Refused(
+            f"the files were saved by GNU tar, with sparse files or long names that the tar in {where}"
+            " cannot extract",
+            hint="install GNU tar there (apk add tar), then run this again",
+            code="files.other_tar",
+        )
+    return [f"the tar in {where} does not restore ACLs, extended attributes or capabilities; GNU tar does"]

@@ -1,0 +1,1 @@
+"""Restores directories, undoes these restores, and manages the files that they keep."""

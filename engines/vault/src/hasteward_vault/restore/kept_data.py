@@ -1,0 +1,69 @@
+"""The snapshots in which restores keep the replaced data, on the volume of the member that was leading."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    KeptData,
+    KeptKind,
+    Known,
+    PodRef,
+    RunFailed,
+    require_listed,
+    restores_on_lease,
+)
+from hasteward_vault.collect import collect
+from hasteward_vault.collect.scripts import ask
+from hasteward_vault.facts.shell import FORGET
+from hasteward_vault.resources import KEPT_PREFIX, pod_of
+
+#: an entry of `MemberEvidence.kept`, unless a person has named the file
+_FILE = re.compile(
+    rf"(?P<path>/.*/{KEPT_PREFIX}(?P<job>\d+T\d+Z)(-(?P<run>[0-9a-f]{{16}}))?\.snap(?P<part>\.part)?)"
+    r" \((?P<size>\d+) bytes\)"
+)
+
+
+def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, PodRef]:
+    """Return the snapshots of replaced data that restores have kept, each with the pod that has it.
+
+    They are named ``MEMBER:PATH``. Raises RunFailed if a volume cannot be read.
+    """
+    evidence = collect(context, cluster)
+    kept = {}
+    runs = {entry.when: entry.run for entry in reversed(restores_on_lease(context, cluster).entries)}
+    for member in evidence.members:
+        if not isinstance(member.volume, Known):
+            raise RunFailed(
+                f"the volume of {member.name} cannot be read, so it is not known what is kept there",
+                hint=f"hasteward triage {cluster.flags}",
+                code="vault.ask",
+            )
+        for description in member.kept:
+            file = _FILE.fullmatch(description)
+            if file is None:
+                continue
+            name = f"{member.name}:{file['path']}"
+            run = file["run"] or runs.get(file["job"], "")
+            kind = KeptKind.LEFTOVER if file["part"] else KeptKind.REPLACED
+            data = KeptData(name, f"cluster {cluster.name}", run, file["job"], kind, int(file["size"]))
+            kept[data] = pod_of(cluster, member.name, evidence.stateful_set.container)
+    return kept
+
+
+def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+    """Delete the chosen kept snapshots. If one of them no longer exists, none is deleted."""
+    kept = find_kept(context, cluster)
+    require_listed(chosen, kept)
+    for data in chosen:
+        _, _, path = data.name.partition(":")
+        delete_file(context, kept[data], path)
+
+
+def delete_file(context: EngineContext, pod: PodRef, path: str) -> None:
+    """Delete a kept snapshot."""
+    context.check_lease()
+    ask(context, pod, FORGET, path)
