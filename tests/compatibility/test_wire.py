@@ -21,6 +21,7 @@ from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.follower import Follower, for_an_older_job
+from hasteward.builtin.operator.claims.wire_names import CLASS_PATHS, class_named, wire_name
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.builtin.prune.retention_sources import ByHand
 from hasteward.builtin.restore.request import RestoreRequest
@@ -71,6 +72,20 @@ ADDED = {
 
 def test_classes_are_sent_under_their_released_names() -> None:
     assert [released_name(resolve_name(name)) for name in FIRST_RELEASED] == list(FIRST_RELEASED)
+
+
+def test_every_released_type_of_core_has_a_fixed_name() -> None:
+    of_core = {name for name in FIRST_RELEASED if name.startswith("hasteward.")}
+
+    assert of_core - CLASS_PATHS.keys() == set()
+
+
+def test_each_fixed_name_leads_straight_to_its_class_and_back() -> None:
+    for name, path in CLASS_PATHS.items():
+        cls = class_named(name, may_import_plugins=False)
+
+        assert f"{cls.__module__}:{cls.__qualname__}" == path
+        assert wire_name(cls) == name
 
 
 @pytest.mark.parametrize("release", RECORDS)

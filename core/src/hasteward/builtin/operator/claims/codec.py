@@ -1,41 +1,40 @@
 """Convert requests, events and results to JSON and back, with their types.
 
-Fields go by name, and those with their default are left out. So two releases understand each other unless
+A value that JSON lacks becomes a pair of a type's name and the content, such as ``["tuple", [1, 2]]``. Fields
+go by name, and a field that has its default is left out. So two releases understand each other unless
 something new is used.
 """
 
 from __future__ import annotations
 
 import dataclasses
-import importlib
 import json
-import sys
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from enum import Enum
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
-from hasteward.deprecated import released_name
+from hasteward.builtin.operator.claims.wire_names import class_named, wire_name
 from hasteward.domain.errors import DependencyError, HastewardError, Held, Overtaken
 
 _COLLECTIONS = {"tuple": tuple, "list": list, "frozenset": frozenset, "set": set}
 
 
 def encoded(value: Any, swap: Callable[[Any], Any] = lambda value: value) -> bytes:
-    """One line of JSON. `swap` returns what is sent in place of a dataclass."""
-    return json.dumps(_plain(value, swap)).encode() + b"\n"
+    """Return `value` as one line of JSON. `swap` returns what is sent in place of each dataclass."""
+    return json.dumps(_to_json(value, swap)).encode() + b"\n"
 
 
 def decoded(data: bytes, *, request: bool = False) -> Any:
-    """The value. Raises DependencyError if it is of a release that has more than this one.
+    """Return the value of a line of JSON. Raise DependencyError if it uses something that this release lacks.
 
-    A field that is unknown here is an error in a `request`, whose meaning it may change; elsewhere it is
-    dropped. Only a request may name a module that is not ours and not loaded: its sender can run anything in
-    the pod anyway.
+    An unknown field is an error in a `request`, because it may change the request's meaning. Elsewhere it is
+    dropped. Only a request may make us import a plugin's module: its sender can run anything in the pod
+    anyway.
     """
     try:
-        return _typed(json.loads(data), request)
+        return _from_json(json.loads(data), request)
     except (ImportError, AttributeError, KeyError, TypeError, ValueError) as error:
         raise DependencyError(
             f"this hasteward and that of the operator's image do not understand each other: {error}",
@@ -44,62 +43,86 @@ def decoded(data: bytes, *, request: bool = False) -> Any:
         ) from error
 
 
-def _plain(value: Any, swap: Callable[[Any], Any]) -> Any:
-    """JSON's own values as they are; every other as a pair of its kind and its content."""
-    kind, content = type(value).__name__, value
+def _to_json(value: Any, swap: Callable[[Any], Any]) -> Any:
+    """Return JSON's own values unchanged, and any other value as ``[type name, content]``."""
     if isinstance(value, Enum):
-        kind, content = released_name(type(value)), value.value
-    elif value is None or isinstance(value, str | int | float):
+        return [wire_name(type(value)), value.value]
+    if value is None or isinstance(value, str | int | float):
         return value
-    elif dataclasses.is_dataclass(value):
-        sent = swap(value)
-        fields = ((one, getattr(sent, one.name)) for one in dataclasses.fields(sent) if one.init)
-        kind = released_name(type(sent))
-        content = {one.name: _plain(held, swap) for one, held in fields if held is not one.default}
-    elif isinstance(value, HastewardError):
-        kind = released_name(next(filter(_is_known_everywhere, type(value).__mro__)))
-        content = [value.message, value.hint, value.code, value.retryable]
-    elif isinstance(value, Mapping):
-        kind, content = "dict", [_plain(pair, swap) for pair in value.items()]
-    elif isinstance(value, datetime | Path):
-        kind, content = "path" if isinstance(value, Path) else "datetime", str(value)
-    elif kind in _COLLECTIONS:
-        content = [_plain(one, swap) for one in value]
-    else:
-        raise TypeError(f"a {kind} cannot be sent to or from a Job")
-    return [kind, content]
+    if dataclasses.is_dataclass(value):
+        return _dataclass_to_json(swap(value), swap)
+    if isinstance(value, HastewardError):
+        return [wire_name(_released_class(value)), [value.message, value.hint, value.code, value.retryable]]
+    if isinstance(value, Mapping):
+        return ["dict", [_to_json(pair, swap) for pair in value.items()]]
+    if isinstance(value, Path):
+        return ["path", str(value)]
+    if isinstance(value, datetime):
+        return ["datetime", str(value)]
+    type_name = type(value).__name__
+    if type_name in _COLLECTIONS:
+        return [type_name, [_to_json(item, swap) for item in value]]
+    raise TypeError(f"a {type_name} cannot be sent to or from a Job")
 
 
-def _is_known_everywhere(error: type) -> bool:
-    """Other errors go as their base class, with their own code. 4866807c lacks the two that are named."""
-    return error not in {Held, Overtaken} and not error.__name__.startswith("_")
+def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
+    """Encode a dataclass without the fields that have their default, which an older release may not know."""
+    content = {}
+    for field in dataclasses.fields(instance):
+        if not field.init:
+            continue
+        value = getattr(instance, field.name)
+        if value is not field.default:
+            content[field.name] = _to_json(value, swap)
+    return [wire_name(type(instance)), content]
 
 
-def _typed(plain: Any, request: bool) -> Any:
-    if not isinstance(plain, list):
-        return plain
-    name, content = plain
-    if name in {"datetime", "path"}:
-        return Path(content) if name == "path" else datetime.fromisoformat(content)
-    if name == "dict" or name in _COLLECTIONS:
-        return _COLLECTIONS.get(name, dict)(_typed(one, request) for one in content)
-    kind = _class(name, request=request)
-    if issubclass(kind, Enum):
-        return kind(content)
-    if issubclass(kind, HastewardError):
-        # not by its own constructor, which may take other arguments
-        error = kind.__new__(kind)
-        HastewardError.__init__(error, content[0], hint=content[1], code=content[2])
-        error.retryable = content[3]
-        return error
-    known = {one.name for one in dataclasses.fields(cast("Any", kind))}
-    return kind(**{key: _typed(one, request) for key, one in content.items() if request or key in known})
+def _released_class(error: HastewardError) -> type:
+    """Return the error's nearest class that every release knows. The error keeps its own code.
+
+    Release 4866807c lacks `Held` and `Overtaken`, and a private class may be missing in any release.
+    """
+    for cls in type(error).__mro__:
+        if cls not in {Held, Overtaken} and not cls.__name__.startswith("_"):
+            return cls
+    return HastewardError
 
 
-def _class(name: str, *, request: bool) -> type:
-    module, _, attribute = name.partition(":")
-    ours = module.startswith(("hasteward.", "hasteward_"))
-    found: type = getattr(
-        importlib.import_module(module) if request or ours else sys.modules[module], attribute
-    )
-    return found
+def _from_json(value: Any, is_request: bool) -> Any:
+    """Rebuild the value that `_to_json` has encoded."""
+    if not isinstance(value, list):
+        return value
+    type_name, content = value
+    if type_name == "path":
+        return Path(content)
+    if type_name == "datetime":
+        return datetime.fromisoformat(content)
+    if type_name == "dict":
+        return dict(_from_json(pair, is_request) for pair in content)
+    if type_name in _COLLECTIONS:
+        return _COLLECTIONS[type_name](_from_json(item, is_request) for item in content)
+    cls = class_named(type_name, may_import_plugins=is_request)
+    if issubclass(cls, Enum):
+        return cls(content)
+    if issubclass(cls, HastewardError):
+        return _error_from_json(cls, content)
+    return _dataclass_from_json(cls, content, is_request)
+
+
+def _error_from_json(cls: type[HastewardError], content: list[Any]) -> HastewardError:
+    """Rebuild an error without its own constructor, which may take other arguments."""
+    message, hint, code, retryable = content[:4]
+    error = cls.__new__(cls)
+    HastewardError.__init__(error, message, hint=hint, code=code)
+    error.retryable = retryable
+    return error
+
+
+def _dataclass_from_json(cls: Any, content: dict[str, Any], is_request: bool) -> Any:
+    """Rebuild a dataclass. An unknown field raises TypeError in a request, and is dropped elsewhere."""
+    known_fields = {field.name for field in dataclasses.fields(cls)}
+    arguments = {}
+    for name, value in content.items():
+        if is_request or name in known_fields:
+            arguments[name] = _from_json(value, is_request)
+    return cls(**arguments)
