@@ -571,7 +571,7 @@ MOVED_NAMES = {
         "Process": "CredentialProcess",
     },
     "adapters.stores.files": {"launching": "ssh_files_prefix"},
-    "app.clusters": {"discovering": "discovering_engines", "each": "map_in_threads"},
+    "app.clusters": {"discovering": "discovering_engines", "each": "app.threads.map_in_threads"},
     "app.observing.hook_programs": {"Moment": "HookStage"},
     "app.observing.loader": {"refuse_unserved": "refuse_disabled_options"},
     "app.observing.notifications": {"News": "NotificationState"},

@@ -1,14 +1,13 @@
-"""Find the existing clusters, and work on several of them at the same time."""
+"""Find the clusters that exist in Kubernetes."""
 
 from __future__ import annotations
 
-import threading
-from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.ports.request import Access, ClusterRequest
@@ -18,9 +17,6 @@ if TYPE_CHECKING:
     from hasteward.domain.option import Value
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,30 +76,3 @@ def discovering_engines(run: Execution) -> list[Engine]:
     """Return the engines that can list their clusters, sorted by name."""
     engines = sorted(run.plugins.engines.items())
     return [engine for _, engine in engines if engine.supports(Capability.DISCOVER)]
-
-
-def map_in_threads(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
-    """Call `act` for all items, up to `at_once` at a time, and return the results in order.
-
-    `act` must not raise. If only one call can run at a time, the caller's thread is used. Otherwise daemon
-    threads are used, because an executor would wait for all its threads when the run is interrupted.
-    """
-    if min(at_once, len(items)) == 1:
-        return [act(item) for item in items]
-    todo = deque(enumerate(items))
-    results: dict[int, R] = {}
-
-    def work() -> None:
-        while True:
-            try:
-                index, item = todo.popleft()
-            except IndexError:
-                return
-            results[index] = act(item)
-
-    threads = [threading.Thread(target=work, daemon=True) for _ in range(min(at_once, len(items)))]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    return [results[index] for index in range(len(items))]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.clusters import Search, map_in_threads
+from hasteward.app.clusters import Search
 from hasteward.app.observing.loader import check_own_observers
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import as_hasteward_error
@@ -17,6 +17,7 @@ from hasteward.app.permissions import connect
 from hasteward.app.storage.open_request import Opening
 from hasteward.app.storage.protection import store_protections
 from hasteward.app.storage.space import Measuring, remedy
+from hasteward.app.threads import map_in_threads
 from hasteward.builtin.doctor.readiness import check_engines, check_with_window
 from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import ExitCode, HastewardError

@@ -10,8 +10,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.restic.disk import disk_of
-from hasteward.app.clusters import map_in_threads
 from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.threads import map_in_threads
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.listing import listing
 from hasteward.domain.backups.space import expected_growth, shortage

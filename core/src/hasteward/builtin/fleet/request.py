@@ -11,9 +11,9 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward.adapters.restic.location import redact_location
-from hasteward.app.clusters import map_in_threads
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
+from hasteward.app.threads import map_in_threads
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.contents import AT_ONCE, RepositoryContents, contents_of
 from hasteward.builtin.fleet.results import (

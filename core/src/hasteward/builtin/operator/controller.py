@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 
-from hasteward.app.clusters import map_in_threads
+from hasteward.app.threads import map_in_threads
 from hasteward.builtin.operator.clusters import Clusters, ManagedCluster
 from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
 from hasteward.builtin.operator.objects.reconciler import ObjectReconciler

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import cache, partial
 from typing import TYPE_CHECKING, TypeVar
 
 from hasteward.app.clusters import Search
 from hasteward.app.permissions import connect
+from hasteward.app.threads import call_with_timeout
 from hasteward.builtin.prune.retentions import (
     POLICY_PLUGINS,
     Retentions,
@@ -105,17 +104,8 @@ class ByHand:
         runs in a daemon thread, because the client retries for minutes and a credential plugin may wait for
         ever.
         """
-        answer: Future[T] = Future()
-
-        def read() -> None:
-            try:
-                answer.set_result(ask())
-            except Exception as error:  # noqa: BLE001  raised below; else it would pass for a time-out
-                answer.set_exception(error)
-
-        threading.Thread(target=read, daemon=True).start()
         try:
-            return answer.result(self.seconds)
+            return call_with_timeout(ask, self.seconds)
         except TimeoutError:
             why = f"Kubernetes did not answer within {self.seconds:g} s"
         except HastewardError as error:

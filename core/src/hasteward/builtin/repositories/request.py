@@ -9,9 +9,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.restic.location import redact_location
-from hasteward.app.clusters import map_in_threads
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.threads import map_in_threads
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import SnapshotType, entries

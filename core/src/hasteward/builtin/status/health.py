@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import threading
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
+from hasteward.app.threads import call_with_timeout
 from hasteward.builtin.status.results import ClusterStatusData
 from hasteward.builtin.triage.request import triage_data
 from hasteward.builtin.triage.state import TriageState, state_and_reason
@@ -63,18 +63,11 @@ def check_health_with_timeout(
     An API server that never answers takes minutes for each read, and would hold back all other clusters.
     """
     engine = run.plugins.engine(request.cluster.engine)
-    results: list[ClusterStatusData] = []
-
-    def triage() -> None:
-        results.append(check_health(run, request, engine, cluster))
-
-    thread = threading.Thread(target=triage, daemon=True)
-    thread.start()
-    thread.join(_TRIAGE_SECONDS)
-    if results:
-        return results[0]
-    reason = f"no answer within {_TRIAGE_SECONDS} s"
-    return ClusterStatusData(ClusterData.of(cluster.cluster), TriageState.UNREAD, reason)
+    try:
+        return call_with_timeout(lambda: check_health(run, request, engine, cluster), _TRIAGE_SECONDS)
+    except TimeoutError:
+        reason = f"no answer within {_TRIAGE_SECONDS} s"
+        return ClusterStatusData(ClusterData.of(cluster.cluster), TriageState.UNREAD, reason)
 
 
 def check_health(

@@ -9,9 +9,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
-from hasteward.app.clusters import Search, map_in_threads
+from hasteward.app.clusters import Search
 from hasteward.app.output.results import ClusterData
 from hasteward.app.permissions import connect
+from hasteward.app.threads import map_in_threads
 from hasteward.builtin.status.health import check_health, check_health_with_timeout, published_health
 from hasteward.builtin.status.leftovers import has_traces, leftover_facts
 from hasteward.builtin.status.promises import ClusterPolicyData, read_promises, timetables

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from itertools import islice
 from typing import Generic, TypeVar
 
-from hasteward.app.clusters import map_in_threads
+from hasteward.app.threads import map_in_threads
 from hasteward.domain.errors import HastewardError
 from hasteward.scheduling.timers import Timers
 
