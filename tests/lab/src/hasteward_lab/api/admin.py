@@ -28,7 +28,7 @@ class Hands(Protocol):
         """Kill -9 the container."""
 
     def processes(self, namespace: str, pod: str) -> list[str]:
-        """The command lines of all processes in the pod."""
+        """Return the command lines of all processes in the pod."""
 
     def fill(self, namespace: str, pod: str, leave: int) -> int:
         """Fill the volume until `leave` bytes are free; a negative value removes the filler."""
@@ -46,7 +46,7 @@ async def serve(request: web.Request, context: ApiContext, hands: Hands) -> web.
     action = request.path.removeprefix("/lab/").strip("/")
     body: Json = await request.json() if request.can_read_body else {}
     if action == "faults":
-        return web.json_response(_faults(request.method, body, context))
+        return web.json_response(_handle_faults(request.method, body, context))
     if action == "audit":
         records = [record.to_json() for record in context.audit]
         if request.method == "DELETE":
@@ -59,10 +59,11 @@ async def serve(request: web.Request, context: ApiContext, hands: Hands) -> web.
         return web.json_response({})
     if action in context.extra:
         return web.json_response(await context.extra[action](body))
-    return web.json_response(await _pod(action, body, hands))
+    return web.json_response(await _handle_pod_action(action, body, hands))
 
 
-def _faults(method: str, body: Json, context: ApiContext) -> Any:
+def _handle_faults(method: str, body: Json, context: ApiContext) -> Any:
+    """Add a fault (POST) or clear all faults (DELETE), and return the list of faults."""
     if method == "DELETE":
         context.faults.clear()
     elif method == "POST":
@@ -73,18 +74,19 @@ def _faults(method: str, body: Json, context: ApiContext) -> Any:
     return context.faults.listing()
 
 
-async def _pod(action: str, body: Json, hands: Hands) -> Any:
-    moves: dict[str, Callable[[str, str], Awaitable[None]]] = {
-        "stop": partial(hands.stop, gentle=bool(body.get("gentle"))),
-        "start": hands.start,
-        "kill": hands.kill,
+async def _handle_pod_action(action: str, body: Json, kubelet: Hands) -> Any:
+    """Have the kubelet perform `action` on the pod that `body` names, and return the response body."""
+    lifecycle_actions: dict[str, Callable[[str, str], Awaitable[None]]] = {
+        "stop": partial(kubelet.stop, gentle=bool(body.get("gentle"))),
+        "start": kubelet.start,
+        "kill": kubelet.kill,
     }
     namespace, pod = body.get("namespace", ""), body.get("pod", "")
-    if action in moves:
-        await moves[action](namespace, pod)
+    if action in lifecycle_actions:
+        await lifecycle_actions[action](namespace, pod)
         return {}
     if action == "processes":
-        return hands.processes(namespace, pod)
+        return kubelet.processes(namespace, pod)
     if action == "fill":
-        return {"free": hands.fill(namespace, pod, int(body.get("leave", 0)))}
+        return {"free": kubelet.fill(namespace, pod, int(body.get("leave", 0)))}
     raise ApiError(404, "no such endpoint")

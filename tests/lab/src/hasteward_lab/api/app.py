@@ -1,4 +1,4 @@
-"""The API server put together: authentication, rights, faults, audit and routing."""
+"""Assembles the API server: authentication, authorization, faults, audit and routing."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from hasteward_lab.faults import Call
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 _MAX_BODY = 8 << 20
-_STREAMS = {"exec", "attach", "portforward"}
+_STREAMING_SUBRESOURCES = {"exec", "attach", "portforward"}
 
 
 def build(context: ApiContext, hands: admin.Hands) -> web.Application:
@@ -36,8 +36,8 @@ def build(context: ApiContext, hands: admin.Hands) -> web.Application:
         request["user"] = context.authenticator.user(request)
         target = parse(request, context.catalog)
         if target is None:
-            return _path(request, context)
-        return await _serve(request, target, context)
+            return _serve_non_resource(request, context)
+        return await _serve_resource(request, target, context)
 
     @web.middleware
     async def errors(request: web.Request, handler: Handler) -> web.StreamResponse:
@@ -59,36 +59,39 @@ def build(context: ApiContext, hands: admin.Hands) -> web.Application:
     return application
 
 
-def _path(request: web.Request, context: ApiContext) -> web.Response:
-    """Authorize and serve a non-resource URL."""
+def _serve_non_resource(request: web.Request, context: ApiContext) -> web.Response:
+    """Authorize and serve a non-resource URL: version, health, discovery or OpenAPI."""
     user: User = request["user"]
     verb = {"GET": "get", "HEAD": "head", "POST": "post"}.get(request.method, request.method.lower())
-    if not allows(context, Attributes(user, verb, path=request.path))[0]:
+    allowed, _ = allows(context, Attributes(user, verb, path=request.path))
+    if not allowed:
         raise no_path(user.name, verb, request.path)
-    catalog, path = context.catalog, request.path.rstrip("/")
-    fixed: dict[str, Callable[[], object]] = {
+    catalog = context.catalog
+    path = request.path.rstrip("/")
+    documents: dict[str, Callable[[], object]] = {
         "/version": lambda: discovery.VERSION,
         "/api": discovery.core_versions,
         "/apis": lambda: discovery.groups(catalog),
         "/openapi/v3": lambda: openapi.index(catalog),
     }
-    if path in fixed:
-        return web.json_response(fixed[path]())
+    if path in documents:
+        return web.json_response(documents[path]())
     if path == "/openapi/v2":
         return web.Response(body=openapi_v2.document(catalog), content_type=openapi_v2.CONTENT_TYPE)
     if path in {"/healthz", "/livez", "/readyz"}:
         return web.Response(text="ok")
     parts = path.strip("/").split("/")
     if parts[0] == "openapi" and len(parts) > 3:
-        name = parts[3] if parts[2] == "apis" else ""
-        return web.json_response(openapi.document(catalog, name, parts[-1]))
+        # /openapi/v3/apis/GROUP/VERSION, or /openapi/v3/api/VERSION for the core group.
+        group_name = parts[3] if parts[2] == "apis" else ""
+        return web.json_response(openapi.document(catalog, group_name, parts[-1]))
     if parts[0] == "apis" and len(parts) == 2:
-        found = discovery.group(catalog, parts[1])
-        return web.json_response({"kind": "APIGroup", "apiVersion": "v1", **found})
-    asked = group_version(request)
-    if asked is None or not discovery.resources(catalog, *asked)["resources"]:
+        api_group = discovery.group(catalog, parts[1])
+        return web.json_response({"kind": "APIGroup", "apiVersion": "v1", **api_group})
+    group_and_version = group_version(request)
+    if group_and_version is None or not discovery.resources(catalog, *group_and_version)["resources"]:
         raise ApiError(404, "the server could not find the requested resource", details={})
-    return web.json_response(discovery.resources(catalog, *asked))
+    return web.json_response(discovery.resources(catalog, *group_and_version))
 
 
 def _authorize(target: Target, call: Call, request: web.Request, context: ApiContext) -> None:
@@ -106,14 +109,15 @@ def _authorize(target: Target, call: Call, request: web.Request, context: ApiCon
             name=wanted.name,
             reason=reason,
         )
-    if target.subresource in _STREAMS and request.method == "GET":
+    if target.subresource in _STREAMING_SUBRESOURCES and request.method == "GET":
         allowed, reason = allows(context, replace(wanted, verb="create"))
         if not allowed:
             details = {"name": target.name, "kind": "pods"}
             raise ApiError(403, f'pods "{target.name}" is forbidden: {reason}', details=details)
 
 
-async def _serve(request: web.Request, target: Target, context: ApiContext) -> web.StreamResponse:
+async def _serve_resource(request: web.Request, target: Target, context: ApiContext) -> web.StreamResponse:
+    """Audit and authorize a resource request, inject matching faults, and pass it to its handler."""
     command = " ".join(request.query.getall("command", []))
     call = target.call(request["user"].name, command)
     call = replace(call, name=target.said_name)

@@ -27,31 +27,34 @@ def mounted(store: Store, pod: Object) -> Object:
     account = store.find(ACCOUNTS, meta["namespace"], name)
     if account is None and name != "default":
         address = f"{meta['namespace']}/{name}"
-        told = f'error looking up service account {address}: serviceaccount "{name}" not found'
-        raise ApiError(403, f'pods "{meta.get("name", "")}" is forbidden: {told}', details={"kind": "pods"})
-    wishes = (spec.get("automountServiceAccountToken"), (account or {}).get("automountServiceAccountToken"))
-    if next((wish for wish in wishes if wish is not None), True) is False:
+        reason = f'error looking up service account {address}: serviceaccount "{name}" not found'
+        raise ApiError(403, f'pods "{meta.get("name", "")}" is forbidden: {reason}', details={"kind": "pods"})
+    automount = spec.get("automountServiceAccountToken")
+    if automount is None and account:
+        automount = account.get("automountServiceAccountToken")
+    if automount is False:
         return pod
     volume = f"kube-api-access-{generated()}"
     mount = {"name": volume, "readOnly": True, "mountPath": FOLDER}
-    rows = {
-        kind: [_with(row, mount) for row in spec[kind]]
+    container_lists = {
+        kind: [_with_token_mount(container, mount) for container in spec[kind]]
         for kind in ("containers", "initContainers")
         if kind in spec
     }
     volumes = [*(spec.get("volumes") or []), {"name": volume, "projected": sources()}]
-    return {**pod, "spec": {**spec, **rows, "volumes": volumes}}
+    return {**pod, "spec": {**spec, **container_lists, "volumes": volumes}}
 
 
-def _with(row: Object, mount: Object) -> Object:
-    there = row.get("volumeMounts") or []
-    if any(each["mountPath"] == FOLDER for each in there):
-        return row
-    return {**row, "volumeMounts": [*there, mount]}
+def _with_token_mount(container: Object, mount: Object) -> Object:
+    """Return the container with the token mount added, unless it already mounts something at that path."""
+    mounts = container.get("volumeMounts") or []
+    if any(existing["mountPath"] == FOLDER for existing in mounts):
+        return container
+    return {**container, "volumeMounts": [*mounts, mount]}
 
 
 def sources() -> Object:
-    """The `projected` source of the service account volume."""
+    """Return the `projected` source of the service account volume."""
     namespace = {"apiVersion": "v1", "fieldPath": "metadata.namespace"}
     return {
         "defaultMode": 420,

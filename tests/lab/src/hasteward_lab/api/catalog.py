@@ -14,14 +14,18 @@ class Catalog:
     """The served resources, kept in step with the CustomResourceDefinitions in the store."""
 
     def __init__(self, store: Store) -> None:
+        #: Each CRD and the resources that it defines, by the name of the CRD.
         self._defined: dict[str, tuple[Object, tuple[Resource, ...]]] = {}
         for item in store.listing(DEFINITIONS):
-            self._take(item)
-        store.on_change(self._changed)
+            self._register(item)
+        store.on_change(self._on_change)
 
     def resources(self) -> tuple[Resource, ...]:
-        """Every resource."""
-        return (*TABLE, *(resource for _, rows in self._defined.values() for resource in rows))
+        """Return the built-in resources, followed by the custom resources."""
+        served = list(TABLE)
+        for _, custom_resources in self._defined.values():
+            served.extend(custom_resources)
+        return tuple(served)
 
     def find(self, group: str, version: str, plural: str) -> Resource | None:
         """Look up a served resource by group, version and plural."""
@@ -30,37 +34,43 @@ class Catalog:
 
     def by_kind(self, api_version: str, kind: str) -> Resource | None:
         """Look up a served resource by apiVersion and kind."""
-        rows = (r for r in self.resources() if (r.api_version, r.kind) == (api_version, kind))
-        return next(rows, None)
-
-    def group_versions(self) -> list[tuple[str, str]]:
-        """Every (group, version) served, the core group first."""
-        return sorted({(r.group, r.version) for r in self.resources()})
-
-    def version_of(self, resource: Resource) -> Object | None:
-        """The entry of a definition's `spec.versions` behind a resource; None for a built-in one."""
-        for item, rows in self._defined.values():
-            if resource in rows:
-                versions: list[Object] = item["spec"]["versions"]
-                return next(row for row in versions if row["name"] == resource.version)
+        for resource in self.resources():
+            if resource.api_version == api_version and resource.kind == kind:
+                return resource
         return None
 
-    def _changed(self, event: Event) -> None:
+    def group_versions(self) -> list[tuple[str, str]]:
+        """Return every (group, version) that is served, the core group first."""
+        return sorted({(resource.group, resource.version) for resource in self.resources()})
+
+    def version_of(self, resource: Resource) -> Object | None:
+        """Return the entry in a CRD's `spec.versions` that defines a resource; None if it is built in."""
+        for crd, resources in self._defined.values():
+            if resource in resources:
+                versions: list[Object] = crd["spec"]["versions"]
+                return next(version for version in versions if version["name"] == resource.version)
+        return None
+
+    def _on_change(self, event: Event) -> None:
+        """Update the catalog when a CRD is created, changed or deleted."""
         if event.resource != DEFINITIONS:
             return
         if event.after is not None:
-            self._take(event.after)
+            self._register(event.after)
         elif event.before is not None:
             self._defined.pop(event.before["metadata"]["name"], None)
 
-    def _take(self, item: Object) -> None:
-        spec = item["spec"]
-        rows = [_resource(spec, version) for version in spec["versions"] if version.get("served")]
-        self._defined[item["metadata"]["name"]] = (item, tuple(rows))
+    def _register(self, crd: Object) -> None:
+        """Register a resource for each served version of a CRD."""
+        spec = crd["spec"]
+        resources = [_custom_resource(spec, version) for version in spec["versions"] if version.get("served")]
+        self._defined[crd["metadata"]["name"]] = (crd, tuple(resources))
 
 
-def _resource(spec: Object, version: Object) -> Resource:
-    names, below = spec["names"], version.get("subresources") or {}
+def _custom_resource(spec: Object, version: Object) -> Resource:
+    """Build the resource for one version in a CRD's spec."""
+    names = spec["names"]
+    subresources = version.get("subresources") or {}
     resource = Resource(
         spec["group"],
         version["name"],
@@ -68,8 +78,8 @@ def _resource(spec: Object, version: Object) -> Resource:
         names["kind"],
         namespaced=spec.get("scope") == "Namespaced",
         short_names=tuple(names.get("shortNames") or ()),
-        has_status="status" in below,
-        subresources=("scale",) if "scale" in below else (),
+        has_status="status" in subresources,
+        subresources=("scale",) if "scale" in subresources else (),
         categories=tuple(names.get("categories") or ()),
     )
     # Reuse the lab's constant for this resource, because store events are matched by identity.

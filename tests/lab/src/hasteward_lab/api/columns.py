@@ -34,7 +34,7 @@ _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX",
 
 @dataclass(frozen=True)
 class Column:
-    """One column."""
+    """A column of `kubectl get`; `cell` computes its value from an object."""
 
     title: str
     cell: Cell
@@ -43,7 +43,7 @@ class Column:
 
 
 def since(begun: dt.datetime) -> str:
-    """The age of a timestamp, in kubectl's format."""
+    """Return the age of a timestamp, in kubectl's format."""
     return duration((dt.datetime.now(dt.UTC) - begun).total_seconds())
 
 
@@ -71,71 +71,85 @@ NAME = Column("Name", lambda item: item["metadata"]["name"])
 AGE = Column("Age", _age)
 
 
-def _at(*path: str, missing: str = "<none>") -> Cell:
+def _field_cell(*path: str, missing: str = "<none>") -> Cell:
+    """Return a cell function that shows the field at `path`, or `missing` if it is absent or empty."""
+
     def cell(item: Object) -> Any:
-        found: Any = item
+        value: Any = item
         for key in path:
-            found = found.get(key) if isinstance(found, dict) else None
-        return missing if found is None or found == "" else found
+            value = value.get(key) if isinstance(value, dict) else None
+        return missing if value is None or value == "" else value
 
     return cell
 
 
-def _containers(item: Object) -> list[Object]:
-    rows: list[Object] = item.get("status", {}).get("containerStatuses", [])
-    return rows
+def _container_statuses(pod: Object) -> list[Object]:
+    statuses: list[Object] = pod.get("status", {}).get("containerStatuses", [])
+    return statuses
 
 
-def _ready(item: Object) -> str:
-    rows = _containers(item)
-    return f"{sum(bool(row['ready']) for row in rows)}/{len(item['spec']['containers'])}"
+def _ready_containers(pod: Object) -> str:
+    """Format a pod's ready and total containers, for example `1/2`."""
+    statuses = _container_statuses(pod)
+    return f"{sum(bool(status['ready']) for status in statuses)}/{len(pod['spec']['containers'])}"
 
 
-def _pod_status(item: Object) -> str:
-    if item["metadata"].get("deletionTimestamp"):
+def _pod_status(pod: Object) -> str:
+    """Return a pod's STATUS cell: Terminating, the reason why a container is not running, or the phase."""
+    if pod["metadata"].get("deletionTimestamp"):
         return "Terminating"
-    for row in _containers(item):
+    for container in _container_statuses(pod):
         for state in ("waiting", "terminated"):
-            reason = row.get("state", {}).get(state, {}).get("reason")
+            reason = container.get("state", {}).get(state, {}).get("reason")
             if reason:
                 return str(reason)
-    status = item.get("status", {})
+    status = pod.get("status", {})
     return str(status.get("reason") or status.get("phase", "Pending"))
 
 
-def _restarts(item: Object) -> str:
-    rows = _containers(item)
-    count = sum(row["restartCount"] for row in rows)
-    ended = [row.get("lastState", {}).get("terminated", {}).get("finishedAt") for row in rows]
-    last = max(filter(None, ended), default=None)
-    return f"{count} ({since(dt.datetime.fromisoformat(last))} ago)" if count and last else str(count)
+def _restarts(pod: Object) -> str:
+    """Format a pod's restart count and the time since a container last exited: `2 (5m ago)`."""
+    statuses = _container_statuses(pod)
+    count = sum(status["restartCount"] for status in statuses)
+    exit_times = [status.get("lastState", {}).get("terminated", {}).get("finishedAt") for status in statuses]
+    last_exit = max((time for time in exit_times if time), default=None)
+    if count and last_exit:
+        return f"{count} ({since(dt.datetime.fromisoformat(last_exit))} ago)"
+    return str(count)
 
 
-def _modes(item: Object) -> str:
+def _pvc_status(pvc: Object) -> Any:
+    if "deletionTimestamp" in pvc["metadata"]:
+        return "Terminating"
+    phase_of = _field_cell("status", "phase", missing="Pending")
+    return phase_of(pvc)
+
+
+def _access_modes(item: Object) -> str:
     return ",".join(_MODES[mode] for mode in item.get("status", {}).get("accessModes") or [])
 
 
-def _ports(item: Object) -> str:
-    rows = item["spec"].get("ports") or []
-    return ",".join(f"{row['port']}/{row.get('protocol', 'TCP')}" for row in rows) or "<none>"
+def _service_ports(service: Object) -> str:
+    ports = service["spec"].get("ports") or []
+    return ",".join(f"{port['port']}/{port.get('protocol', 'TCP')}" for port in ports) or "<none>"
 
 
-def _selector(item: Object) -> str:
+def _service_selector(item: Object) -> str:
     pairs = item["spec"].get("selector") or {}
     return ",".join(f"{key}={value}" for key, value in sorted(pairs.items())) or "<none>"
 
 
-def _seen(item: Object) -> str:
-    found = item.get("lastTimestamp") or item.get("deprecatedLastTimestamp") or item.get("eventTime")
-    return since(dt.datetime.fromisoformat(found)) if found else "<unknown>"
+def _event_last_seen(event: Object) -> str:
+    timestamp = event.get("lastTimestamp") or event.get("deprecatedLastTimestamp") or event.get("eventTime")
+    return since(dt.datetime.fromisoformat(timestamp)) if timestamp else "<unknown>"
 
 
-def _about(item: Object) -> str:
-    about = item.get("involvedObject") or item.get("regarding") or {}
-    return f"{about.get('kind', '').lower()}/{about.get('name', '')}"
+def _event_object(event: Object) -> str:
+    reference = event.get("involvedObject") or event.get("regarding") or {}
+    return f"{reference.get('kind', '').lower()}/{reference.get('name', '')}"
 
 
-def _said(item: Object) -> str:
+def _event_message(item: Object) -> str:
     return str(item.get("message") or item.get("note") or "").strip()
 
 
@@ -143,14 +157,15 @@ def _completions(item: Object) -> str:
     return f"{item.get('status', {}).get('succeeded', 0)}/{item['spec'].get('completions', 1)}"
 
 
-def _job_status(item: Object) -> str:
-    for row in item.get("status", {}).get("conditions", []):
-        if row["status"] == "True" and row["type"] in {"Complete", "Failed", "Suspended"}:
-            return str(row["type"])
+def _job_status(job: Object) -> str:
+    for condition in job.get("status", {}).get("conditions", []):
+        if condition["status"] == "True" and condition["type"] in {"Complete", "Failed", "Suspended"}:
+            return str(condition["type"])
     return "Running"
 
 
-def _job_time(item: Object) -> str:
+def _job_duration(item: Object) -> str:
+    """Format how long a Job ran or has been running; "" if it has not started."""
     status = item.get("status", {})
     if not status.get("startTime"):
         return ""
@@ -161,86 +176,80 @@ def _job_time(item: Object) -> str:
     return since(begun)
 
 
-def _node_status(item: Object) -> str:
-    rows = item.get("status", {}).get("conditions", [])
-    ready = any(row["type"] == "Ready" and row["status"] == "True" for row in rows)
-    cordoned = ",SchedulingDisabled" if item.get("spec", {}).get("unschedulable") else ""
+def _node_status(node: Object) -> str:
+    conditions = node.get("status", {}).get("conditions", [])
+    ready = any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
+    cordoned = ",SchedulingDisabled" if node.get("spec", {}).get("unschedulable") else ""
     return ("Ready" if ready else "NotReady") + cordoned
 
 
-def _count(*fields: str) -> Cell:
+def _count_cell(*fields: str) -> Cell:
+    """Return a cell function that counts the entries in these fields of an object."""
     return lambda item: sum(len(item.get(field) or {}) for field in fields)
 
 
-def _set_ready(item: Object) -> str:
+def _ready_replicas(item: Object) -> str:
     return f"{item.get('status', {}).get('readyReplicas', 0)}/{item['spec'].get('replicas', 1)}"
 
 
-_EVENT = [
-    Column("Last Seen", _seen),
-    Column("Type", _at("type")),
-    Column("Reason", _at("reason")),
-    Column("Object", _about),
-    Column("Message", _said),
+_EVENT_COLUMNS = [
+    Column("Last Seen", _event_last_seen),
+    Column("Type", _field_cell("type")),
+    Column("Reason", _field_cell("reason")),
+    Column("Object", _event_object),
+    Column("Message", _event_message),
 ]
 _COLUMNS: dict[Resource, list[Column]] = {
     PODS: [
         NAME,
-        Column("Ready", _ready),
+        Column("Ready", _ready_containers),
         Column("Status", _pod_status),
         Column("Restarts", _restarts),
         AGE,
-        Column("IP", _at("status", "podIP"), priority=1),
-        Column("Node", _at("spec", "nodeName"), priority=1),
-        Column("Nominated Node", _at("status", "nominatedNodeName"), priority=1),
+        Column("IP", _field_cell("status", "podIP"), priority=1),
+        Column("Node", _field_cell("spec", "nodeName"), priority=1),
+        Column("Nominated Node", _field_cell("status", "nominatedNodeName"), priority=1),
         Column("Readiness Gates", lambda _item: "<none>", priority=1),
     ],
     CLAIMS: [
         NAME,
-        Column(
-            "Status",
-            lambda item: (
-                "Terminating"
-                if "deletionTimestamp" in item["metadata"]
-                else _at("status", "phase", missing="Pending")(item)
-            ),
-        ),
-        Column("Volume", _at("spec", "volumeName", missing="")),
-        Column("Capacity", _at("status", "capacity", "storage", missing="")),
-        Column("Access Modes", _modes),
-        Column("StorageClass", _at("spec", "storageClassName", missing="")),
+        Column("Status", _pvc_status),
+        Column("Volume", _field_cell("spec", "volumeName", missing="")),
+        Column("Capacity", _field_cell("status", "capacity", "storage", missing="")),
+        Column("Access Modes", _access_modes),
+        Column("StorageClass", _field_cell("spec", "storageClassName", missing="")),
         Column("VolumeAttributesClass", lambda _item: "<unset>"),
         AGE,
-        Column("VolumeMode", _at("spec", "volumeMode"), priority=1),
+        Column("VolumeMode", _field_cell("spec", "volumeMode"), priority=1),
     ],
     SERVICES: [
         NAME,
-        Column("Type", _at("spec", "type", missing="ClusterIP")),
-        Column("Cluster-IP", _at("spec", "clusterIP")),
+        Column("Type", _field_cell("spec", "type", missing="ClusterIP")),
+        Column("Cluster-IP", _field_cell("spec", "clusterIP")),
         Column("External-IP", lambda _item: "<none>"),
-        Column("Port(s)", _ports),
+        Column("Port(s)", _service_ports),
         AGE,
-        Column("Selector", _selector, priority=1),
+        Column("Selector", _service_selector, priority=1),
     ],
-    CONFIG_MAPS: [NAME, Column("Data", _count("data", "binaryData"), "integer"), AGE],
-    SECRETS: [NAME, Column("Type", _at("type")), Column("Data", _count("data"), "integer"), AGE],
-    NAMESPACES: [NAME, Column("Status", _at("status", "phase")), AGE],
-    EVENTS: _EVENT,
-    NEW_EVENTS: _EVENT,
-    LEASES: [NAME, Column("Holder", _at("spec", "holderIdentity", missing="")), AGE],
+    CONFIG_MAPS: [NAME, Column("Data", _count_cell("data", "binaryData"), "integer"), AGE],
+    SECRETS: [NAME, Column("Type", _field_cell("type")), Column("Data", _count_cell("data"), "integer"), AGE],
+    NAMESPACES: [NAME, Column("Status", _field_cell("status", "phase")), AGE],
+    EVENTS: _EVENT_COLUMNS,
+    NEW_EVENTS: _EVENT_COLUMNS,
+    LEASES: [NAME, Column("Holder", _field_cell("spec", "holderIdentity", missing="")), AGE],
     JOBS: [
         NAME,
         Column("Status", _job_status),
         Column("Completions", _completions),
-        Column("Duration", _job_time),
+        Column("Duration", _job_duration),
         AGE,
     ],
-    STATEFUL_SETS: [NAME, Column("Ready", _set_ready), AGE],
+    STATEFUL_SETS: [NAME, Column("Ready", _ready_replicas), AGE],
     DEPLOYMENTS: [
         NAME,
-        Column("Ready", _set_ready),
-        Column("Up-to-date", _at("status", "updatedReplicas", missing="0")),
-        Column("Available", _at("status", "availableReplicas", missing="0")),
+        Column("Ready", _ready_replicas),
+        Column("Up-to-date", _field_cell("status", "updatedReplicas", missing="0")),
+        Column("Available", _field_cell("status", "availableReplicas", missing="0")),
         AGE,
     ],
     NODES: [
@@ -248,17 +257,17 @@ _COLUMNS: dict[Resource, list[Column]] = {
         Column("Status", _node_status),
         Column("Roles", lambda _item: "<none>"),
         AGE,
-        Column("Version", _at("status", "nodeInfo", "kubeletVersion", missing="")),
+        Column("Version", _field_cell("status", "nodeInfo", "kubeletVersion", missing="")),
     ],
     ROLE_BINDINGS: [
         NAME,
         Column("Role", lambda item: f"{item['roleRef']['kind']}/{item['roleRef']['name']}"),
         AGE,
     ],
-    DEFINITIONS: [NAME, Column("Created At", _at("metadata", "creationTimestamp"), "date")],
+    DEFINITIONS: [NAME, Column("Created At", _field_cell("metadata", "creationTimestamp"), "date")],
 }
 
 
 def of(resource: Resource) -> list[Column]:
-    """The columns of a kind."""
+    """Return the columns of a built-in kind; name and age by default."""
     return _COLUMNS.get(resource, [NAME, AGE])

@@ -21,7 +21,7 @@ async def answer(request: web.Request, target: Target, context: ApiContext) -> w
     """Handle a delete: returns the object while it is terminating, a Status once it is gone."""
     options = await bodies.read(request, required=False)
     query = request.query
-    given = query.get("gracePeriodSeconds", options.get("gracePeriodSeconds"))
+    requested_grace = query.get("gracePeriodSeconds", options.get("gracePeriodSeconds"))
     propagation = query.get("propagationPolicy") or options.get("propagationPolicy") or "Background"
     if options.get("orphanDependents"):
         propagation = "Orphan"
@@ -30,12 +30,12 @@ async def answer(request: web.Request, target: Target, context: ApiContext) -> w
             422, f'DeleteOptions "" is invalid: propagationPolicy: Unsupported value: "{propagation}"'
         )
     dry = "All" in (query.getall("dryRun", []) or options.get("dryRun") or [])
-    grace = None if given is None else int(given)
+    grace = None if requested_grace is None else int(requested_grace)
     if target.verb == "deletecollection":
-        return _all(request, target, context, grace, propagation)
+        return _delete_collection(request, target, context, grace, propagation)
     stored = events.stored(target.resource)
     old = context.store.get(stored, target.namespace, target.name)
-    _precondition(options, target, old)
+    _check_preconditions(options, target, old)
     item = context.store.delete(
         stored, target.namespace, target.name, grace=grace, propagation=propagation, dry=dry
     )
@@ -49,37 +49,38 @@ async def answer(request: web.Request, target: Target, context: ApiContext) -> w
     return web.json_response({**status, "details": details})
 
 
-def _all(
+def _delete_collection(
     request: web.Request, target: Target, context: ApiContext, grace: int | None, propagation: str
 ) -> web.Response:
+    """Delete every object that matches the request's selectors, and respond with the list of them."""
     query = request.query
     match = both(query.get("labelSelector", ""), query.get("fieldSelector", ""), target.resource)
     stored = events.stored(target.resource)
-    found = [item for item in context.store.listing(stored, target.namespace or None) if match(item)]
-    for item in found:
+    selected = [item for item in context.store.listing(stored, target.namespace or None) if match(item)]
+    for item in selected:
         meta = item["metadata"]
         context.store.delete(
             stored, meta.get("namespace", ""), meta["name"], grace=grace, propagation=propagation
         )
     version = {"resourceVersion": str(context.store.version)}
-    return lists.respond(request, target.resource, found, version, context)
+    return lists.respond(request, target.resource, selected, version, context)
 
 
-def _precondition(options: Object, target: Target, old: Object) -> None:
+def _check_preconditions(options: Object, target: Target, old: Object) -> None:
+    """Raise 409 if the stored object lacks the UID or resourceVersion that the DeleteOptions require."""
     meta, resource = old["metadata"], target.resource
     named = f'{qualified(resource.plural, resource.group)} "{target.name}"'
-    words = {"uid": "UID", "resourceVersion": "ResourceVersion"}
+    labels = {"uid": "UID", "resourceVersion": "ResourceVersion"}
     for field, value in (options.get("preconditions") or {}).items():
         if value and meta.get(field) != value:
-            word = words.get(field, field)
-            again = (
-                " The object might have been deleted and then recreated"
-                if field == "uid"
-                else (" The object might have been modified")
-            )
+            label = labels.get(field, field)
+            if field == "uid":
+                hint = " The object might have been deleted and then recreated"
+            else:
+                hint = " The object might have been modified"
             raise ApiError(
                 409,
-                f"Operation cannot be fulfilled on {named}: the {word} in the precondition ({value}) does "
-                f"not match the {word} in record ({meta.get(field)}).{again}",
+                f"Operation cannot be fulfilled on {named}: the {label} in the precondition ({value}) does "
+                f"not match the {label} in record ({meta.get(field)}).{hint}",
                 details={"name": target.name, "kind": resource.plural},
             )

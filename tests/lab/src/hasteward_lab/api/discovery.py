@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import platform
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward_lab.api.catalog import Catalog
 from hasteward_lab.api.errors import ApiError
@@ -24,35 +24,46 @@ VERSION = {
     "compiler": "gc",
     "platform": f"linux/{'arm64' if platform.machine() == 'aarch64' else 'amd64'}",
 }
-_SUB_KINDS = {
-    "exec": ("", "", "PodExecOptions", ["create", "get"]),
-    "portforward": ("", "", "PodPortForwardOptions", ["create", "get"]),
-    "proxy": ("", "", "PodProxyOptions", ["create", "delete", "get", "patch", "update"]),
-    "eviction": ("policy", "v1", "Eviction", ["create"]),
-    "token": ("authentication.k8s.io", "v1", "TokenRequest", ["create"]),
-    "scale": ("autoscaling", "v1", "Scale", ["get", "patch", "update"]),
+
+
+class _Subresource(NamedTuple):
+    """How discovery describes a subresource. Group and version are empty if they are the parent's."""
+
+    kind: str
+    verbs: list[str]
+    group: str = ""
+    version: str = ""
+
+
+_SUBRESOURCES = {
+    "exec": _Subresource("PodExecOptions", ["create", "get"]),
+    "portforward": _Subresource("PodPortForwardOptions", ["create", "get"]),
+    "proxy": _Subresource("PodProxyOptions", ["create", "delete", "get", "patch", "update"]),
+    "eviction": _Subresource("Eviction", ["create"], group="policy", version="v1"),
+    "token": _Subresource("TokenRequest", ["create"], group="authentication.k8s.io", version="v1"),
+    "scale": _Subresource("Scale", ["get", "patch", "update"], group="autoscaling", version="v1"),
 }
 
 
 def core_versions() -> dict[str, Any]:
-    """`/api`."""
+    """Return the document at `/api`: the versions of the core group."""
     addresses = [{"clientCIDR": "0.0.0.0/0", "serverAddress": "10.88.0.1:443"}]
     return {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": addresses}
 
 
 def groups(catalog: Catalog) -> dict[str, Any]:
-    """`/apis`."""
+    """Return the document at `/apis`: all named API groups."""
     names = dict.fromkeys(name for name, _ in catalog.group_versions() if name)
     rows = [group(catalog, name) for name in names]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": rows}
 
 
 def group(catalog: Catalog, name: str) -> dict[str, Any]:
-    """`/apis/GROUP`, without the envelope; 404 when there is none."""
+    """Return the document at `/apis/GROUP` without kind and apiVersion; raise 404 for an unknown group."""
     versions = [
         {"groupVersion": f"{name}/{version}", "version": version}
-        for found, version in catalog.group_versions()
-        if found == name
+        for group_name, version in catalog.group_versions()
+        if group_name == name
     ]
     if not versions:
         raise ApiError(404, "the server could not find the requested resource", details={})
@@ -62,16 +73,17 @@ def group(catalog: Catalog, name: str) -> dict[str, Any]:
 
 
 def resources(catalog: Catalog, name: str, version: str) -> dict[str, Any]:
-    """`/api/v1` and `/apis/GROUP/VERSION`."""
+    """Return the document at `/api/v1` or `/apis/GROUP/VERSION`: the resources of that version."""
     rows: list[dict[str, Any]] = []
     for resource in catalog.resources():
         if (resource.group, resource.version) == (name, version):
-            rows += _rows(resource)
+            rows += _resource_entries(resource)
     group_version = f"{name}/{version}" if name else version
     return {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group_version, "resources": rows}
 
 
-def _rows(resource: Resource) -> list[dict[str, Any]]:
+def _resource_entries(resource: Resource) -> list[dict[str, Any]]:
+    """Return the discovery entries of a resource and its subresources."""
     main: dict[str, Any] = {
         "name": resource.plural,
         "singularName": resource.singular,
@@ -83,15 +95,26 @@ def _rows(resource: Resource) -> list[dict[str, Any]]:
         main["shortNames"] = list(resource.short_names)
     if resource.categories:
         main["categories"] = list(resource.categories)
-    rows = [main]
+    entries = [main]
     if resource.has_status:
-        rows.append(_sub(resource, "status", ("", "", resource.kind, ["get", "patch", "update"])))
-    plain = ("", "", resource.kind, ["get"])
-    return rows + [_sub(resource, name, _SUB_KINDS.get(name, plain)) for name in resource.subresources]
+        entries.append(
+            _subresource_entry(resource, "status", _Subresource(resource.kind, ["get", "patch", "update"]))
+        )
+    read_only = _Subresource(resource.kind, ["get"])
+    for name in resource.subresources:
+        entries.append(_subresource_entry(resource, name, _SUBRESOURCES.get(name, read_only)))
+    return entries
 
 
-def _sub(resource: Resource, name: str, what: tuple[str, str, str, list[str]]) -> dict[str, Any]:
-    group_name, version, kind, verbs = what
-    row: dict[str, Any] = {"name": f"{resource.plural}/{name}", "singularName": ""}
-    row |= {"namespaced": resource.namespaced, "kind": kind, "verbs": verbs}
-    return {**row, "group": group_name, "version": version} if group_name else row
+def _subresource_entry(resource: Resource, name: str, subresource: _Subresource) -> dict[str, Any]:
+    """Return the discovery entry of a subresource."""
+    entry: dict[str, Any] = {
+        "name": f"{resource.plural}/{name}",
+        "singularName": "",
+        "namespaced": resource.namespaced,
+        "kind": subresource.kind,
+        "verbs": subresource.verbs,
+    }
+    if subresource.group:
+        entry |= {"group": subresource.group, "version": subresource.version}
+    return entry

@@ -35,7 +35,7 @@ class ApiError(Exception):
         self.details = details
 
     def body(self) -> dict[str, Any]:
-        """The Status object for this error."""
+        """Return the Status object for this error."""
         status: dict[str, Any] = {
             "kind": "Status",
             "apiVersion": "v1",
@@ -51,7 +51,7 @@ class ApiError(Exception):
 
 
 def not_found(resource: str, group: str, name: str) -> ApiError:
-    """404 NotFound."""
+    """Build the 404 error for an object that does not exist."""
     return ApiError(
         404,
         f'{qualified(resource, group)} "{name}" not found',
@@ -60,7 +60,7 @@ def not_found(resource: str, group: str, name: str) -> ApiError:
 
 
 def already_exists(resource: str, group: str, name: str) -> ApiError:
-    """409 AlreadyExists."""
+    """Build the 409 error for a name that is already in use."""
     return ApiError(
         409,
         f'{qualified(resource, group)} "{name}" already exists',
@@ -70,7 +70,7 @@ def already_exists(resource: str, group: str, name: str) -> ApiError:
 
 
 def conflict(resource: str, group: str, name: str) -> ApiError:
-    """409 Conflict: the resourceVersion is stale."""
+    """Build the 409 error for a write with a stale resourceVersion."""
     return ApiError(
         409,
         f'Operation cannot be fulfilled on {qualified(resource, group)} "{name}": the object has been '
@@ -80,12 +80,12 @@ def conflict(resource: str, group: str, name: str) -> ApiError:
 
 
 def expired(asked: int, oldest: int) -> ApiError:
-    """410 Gone: the resourceVersion is older than the watch history."""
+    """Build the 410 error for a resourceVersion that is older than the watch history."""
     return ApiError(410, f"too old resource version: {asked} ({oldest})")
 
 
 def too_large(asked: int, current: int) -> ApiError:
-    """504: the resourceVersion is newer than the store's."""
+    """Build the 504 error for a resourceVersion that is newer than the store's."""
     cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
     return ApiError(
         504,
@@ -95,34 +95,34 @@ def too_large(asked: int, current: int) -> ApiError:
 
 
 def cause(field: str, message: str, reason: str = "FieldValueInvalid") -> dict[str, Any]:
-    """One validation failure, for `invalid`."""
+    """Describe one validation failure, as an entry for the `causes` of `invalid`."""
     return {"reason": reason, "message": message, "field": field}
 
 
 def invalid(kind: str, group: str, name: str, causes: list[dict[str, Any]]) -> ApiError:
-    """422 Invalid, with its causes."""
-    texts = [f"{row['field']}: {row['message']}" for row in causes]
-    told = texts[0] if len(texts) == 1 else "[" + ", ".join(texts) + "]"
+    """Build the 422 error for an object that failed validation."""
+    texts = [f"{failure['field']}: {failure['message']}" for failure in causes]
+    summary = texts[0] if len(texts) == 1 else "[" + ", ".join(texts) + "]"
     return ApiError(
         422,
-        f'{qualified(kind, group)} "{name}" is invalid: {told}',
+        f'{qualified(kind, group)} "{name}" is invalid: {summary}',
         details={**_details(kind, group, name), "causes": causes},
     )
 
 
 def unnamed(kind: str, group: str) -> ApiError:
-    """422: the object has neither `name` nor `generateName`."""
+    """Build the 422 error for an object that has neither `name` nor `generateName`."""
     text = "Required value: name or generateName is required"
     return invalid(kind, group, "", [cause("metadata.name", text, "FieldValueRequired")])
 
 
 def no_path(user: str, verb: str, path: str) -> ApiError:
-    """403 Forbidden for a non-resource URL."""
+    """Build the 403 error for a non-resource URL."""
     return ApiError(403, f'forbidden: User "{user}" cannot {verb} path "{path}"', details={})
 
 
 def injected(code: int, resource: str, name: str) -> ApiError:
-    """An injected error, with the real API server's message."""
+    """Build the error for an injected fault, with the real API server's message."""
     message = {
         401: "Unauthorized",
         429: "the server has received too many requests and has asked us to try again later",
@@ -140,7 +140,7 @@ def injected(code: int, resource: str, name: str) -> ApiError:
 def forbidden(
     user: str, verb: str, resource: str, group: str, *, namespace: str, name: str, reason: str = ""
 ) -> ApiError:
-    """403 Forbidden for a resource."""
+    """Build the 403 error for a resource request that the user may not make."""
     where = f' in the namespace "{namespace}"' if namespace else " at the cluster scope"
     base = resource.split("/", 1)[0]
     what = f'{qualified(base, group)} "{name}"' if name else qualified(base, group)
@@ -158,5 +158,6 @@ def qualified(resource: str, group: str) -> str:
 
 
 def _details(resource: str, group: str, name: str) -> dict[str, Any]:
+    """Return the `details` of a Status object, without empty fields."""
     details = {"name": name, "group": group, "kind": resource}
     return {key: value for key, value in details.items() if value}

@@ -9,7 +9,8 @@ from hasteward_lab.api.store import Store, now
 
 Object = dict[str, Any]
 
-_NAMES = {
+#: Maps the field names of a `v1` Event to their names in `events.k8s.io/v1`.
+_NEW_FIELD_NAMES = {
     "involvedObject": "regarding",
     "message": "note",
     "count": "deprecatedCount",
@@ -21,26 +22,26 @@ _NAMES = {
 
 
 def stored(resource: Resource) -> Resource:
-    """The resource under which objects of `resource` are stored."""
+    """Return the resource under which objects are stored: both Event APIs share the `v1` objects."""
     return EVENTS if resource == NEW_EVENTS else resource
 
 
 def shown(resource: Resource, item: Object) -> Object:
-    """Convert a stored object to the requested API version."""
+    """Convert a stored Event to `events.k8s.io/v1` if that is requested; other objects are unchanged."""
     if resource != NEW_EVENTS:
         return item
     return {
-        **{_NAMES.get(key, key): value for key, value in item.items()},
+        **{_NEW_FIELD_NAMES.get(key, key): value for key, value in item.items()},
         "apiVersion": resource.api_version,
     }
 
 
 def taken(resource: Resource, item: Object) -> Object:
-    """Convert an incoming object to its stored form."""
+    """Convert an incoming `events.k8s.io/v1` Event to the stored `v1` form; other objects are unchanged."""
     if resource != NEW_EVENTS:
         return item
-    back = {new: old for old, new in _NAMES.items()}
-    return {**{back.get(key, key): value for key, value in item.items()}, "apiVersion": "v1"}
+    stored_names = {new: old for old, new in _NEW_FIELD_NAMES.items()}
+    return {**{stored_names.get(key, key): value for key, value in item.items()}, "apiVersion": "v1"}
 
 
 def record(
@@ -58,14 +59,14 @@ def record(
         "resourceVersion": meta["resourceVersion"],
     }
     for old in store.listing(EVENTS, namespace):
-        same = (old.get("reason"), old.get("message"), old.get("source", {}).get("component"))
-        if old["involvedObject"].get("uid") == meta["uid"] and same == (reason, message, component):
+        content = (old.get("reason"), old.get("message"), old.get("source", {}).get("component"))
+        if old["involvedObject"].get("uid") == meta["uid"] and content == (reason, message, component):
 
-            def again(item: Object) -> None:
+            def count_repeat(item: Object) -> None:
                 item["count"] = item.get("count", 1) + 1
                 item["lastTimestamp"] = now()
 
-            store.modify(EVENTS, namespace, old["metadata"]["name"], again)
+            store.modify(EVENTS, namespace, old["metadata"]["name"], count_repeat)
             return
     store.create(
         EVENTS,

@@ -1,4 +1,4 @@
-"""`pods/exec` over WebSocket: negotiation and answers before the stream begins."""
+"""`pods/exec`: negotiates the protocol, starts the command and reports a failure to start."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ PROTOCOLS = (
     "v4.base64.channel.k8s.io",
     "base64.channel.k8s.io",
 )
-_SIGNALLED = 128
+_SIGNAL_EXIT_BASE = 128
 _DEFAULT_PROTOCOL = "v4.channel.k8s.io"
 
 
@@ -47,14 +47,20 @@ def negotiate(offered: list[str]) -> str | None:
 
 
 def container_of(pod: Object, asked: str, *more: str) -> str:
-    """Resolve the container name; 400 unless it is in `containers` or in one of the lists in `more`."""
-    names = [row["name"] for kind in ("containers", *more) for row in pod["spec"].get(kind) or []]
+    """Return the container name `asked`, or the name of the first container if `asked` is empty.
+
+    Raises 400 if the pod has no such container. `more` names further lists of the pod spec to search,
+    such as "initContainers".
+    """
+    names: list[str] = []
+    for field in ("containers", *more):
+        names += [container["name"] for container in pod["spec"].get(field) or []]
     if asked and asked not in names:
         raise ApiError(400, f"container {asked} is not valid for pod {pod['metadata']['name']}")
     return str(asked or names[0])
 
 
-def _yes(request: web.Request, name: str) -> bool:
+def _query_flag(request: web.Request, name: str) -> bool:
     return request.query.get(name) in {"1", "true"}
 
 
@@ -66,13 +72,13 @@ async def serve(request: web.Request, target: Target, context: ApiContext, call:
     if not argv:
         raise ApiError(400, "you must specify at least 1 command for the container")
     if request.headers.get("Upgrade", "").lower() == exec_spdy.UPGRADE:
-        return await _spdy(request, target, context, container)
+        return await _serve_spdy(request, target, context, container)
     if request.headers.get("Upgrade", "").lower() != "websocket":
         raise ApiError(400, "unable to upgrade: missing upgrade headers in request")
-    return await _websocket(request, target, context, call, container)
+    return await _serve_websocket(request, target, context, call, container)
 
 
-async def _websocket(
+async def _serve_websocket(
     request: web.Request, target: Target, context: ApiContext, call: Call, container: str
 ) -> web.StreamResponse:
     """Exec over WebSocket, as kubectl and the official clients use it."""
@@ -82,17 +88,18 @@ async def _websocket(
     protocol = negotiate(offered)
     if protocol is None:
         return web.Response(status=403)
-    failure, process = "", None
+    failure = ""
+    process = None
     fault = context.faults.take(call, *STREAM_KINDS)
     if fault and fault.kind == "exit":
-        argv = _substitute(argv, fault)
+        argv = _replace_program(argv, fault)
     try:
         process = context.runtime.spawn(
             target.namespace,
             target.name,
             argv,
-            stdin=_yes(request, "stdin"),
-            tty=_yes(request, "tty"),
+            stdin=_query_flag(request, "stdin"),
+            tty=_query_flag(request, "tty"),
             container=container,
         )
     except ContainerNotRunningError:
@@ -100,7 +107,7 @@ async def _websocket(
         if not protocol.startswith("v5"):
             return web.Response(status=500, text=f'container not found ("{container}")')
     except CommandNotFoundError as error:
-        failure = _not_started(str(error))
+        failure = _program_not_found_message(str(error))
     socket = web.WebSocketResponse(
         protocols=(protocol,), compress=False, max_msg_size=0, timeout=2.0, autoping=True
     )
@@ -110,37 +117,44 @@ async def _websocket(
     if process is None:
         await codec.send(socket, STDOUT, b"")
         if codec.has_status:
-            await codec.send(socket, ERROR, json.dumps(_internal(failure)).encode())
+            await codec.send(socket, ERROR, json.dumps(_internal_error_status(failure)).encode())
         await socket.close(code=1000)
         return socket
     await Session(request, socket, codec, process, runtime=context.runtime, fault=fault).run()
     return socket
 
 
-def _substitute(argv: list[str], fault: Fault) -> list[str]:
-    """Replace the program in `argv` with one that writes `fault.after` bytes and exits with `fault.code`."""
+def _replace_program(argv: list[str], fault: Fault) -> list[str]:
+    """Replace the program in `argv` with a script that writes `fault.after` bytes and exits.
+
+    The exit status is `fault.code`; above 128 the script kills itself with that signal. The arguments before
+    `fault.command`, such as a wrapper, are kept.
+    """
     starts = (index for index in range(len(argv)) if " ".join(argv[index:]).startswith(fault.command))
+    program_index = next(starts, len(argv))
     # A lab started in the background ignores SIGINT, so an explicit exit follows the signal.
-    signal = f"kill -{fault.code - _SIGNALLED} $$; " if fault.code > _SIGNALLED else ""
+    signal = f"kill -{fault.code - _SIGNAL_EXIT_BASE} $$; " if fault.code > _SIGNAL_EXIT_BASE else ""
     script = f"echo the program says why >&2; head -c {fault.after} /dev/zero; {signal}exit {fault.code}"
-    return [*argv[: next(starts, len(argv))], "sh", "-c", script]
+    return [*argv[:program_index], "sh", "-c", script]
 
 
-async def _spdy(
+async def _serve_spdy(
     request: web.Request, target: Target, context: ApiContext, container: str
 ) -> web.StreamResponse:
     """Exec over SPDY, as older kubectl versions use it."""
-    offered = request.headers.getall("X-Stream-Protocol-Version", [])
-    if exec_spdy.PROTOCOL not in [part.strip() for row in offered for part in row.split(",")]:
+    offered = ",".join(request.headers.getall("X-Stream-Protocol-Version", []))
+    if exec_spdy.PROTOCOL not in [part.strip() for part in offered.split(",")]:
         return web.Response(status=403)
-    argv, tty, failure = request.query.getall("command"), _yes(request, "tty"), ""
+    argv = request.query.getall("command")
+    tty = _query_flag(request, "tty")
+    failure = ""
     process = None
     try:
         process = context.runtime.spawn(
             target.namespace,
             target.name,
             argv,
-            stdin=_yes(request, "stdin"),
+            stdin=_query_flag(request, "stdin"),
             tty=tty,
             container=container,
         )
@@ -151,20 +165,21 @@ async def _spdy(
             details={},
         ) from None
     except CommandNotFoundError as error:
-        failure = _not_started(str(error))
-    wanted = {name for name in ("stdin", "stdout", "stderr") if _yes(request, name)}
+        failure = _program_not_found_message(str(error))
+    wanted = {name for name in ("stdin", "stdout", "stderr") if _query_flag(request, name)}
 
     async def carry(tunnel: Tunnel) -> None:
         session = exec_spdy.Session(tunnel, wanted)
         if process is None:
-            await session.refuse(_internal(failure))
+            await session.refuse(_internal_error_status(failure))
         else:
             await session.run(process, context.runtime)
 
     return await plain(request, exec_spdy.PROTOCOL, carry)
 
 
-def _not_started(program: str) -> str:
+def _program_not_found_message(program: str) -> str:
+    """Return the container runtime's error message for a program that does not exist."""
     steps = (
         "error executing command in container",
         "failed to exec in container",
@@ -178,7 +193,7 @@ def _not_started(program: str) -> str:
     return ": ".join(steps)
 
 
-def _internal(message: str) -> Object:
+def _internal_error_status(message: str) -> Object:
     return {
         "metadata": {},
         "status": "Failure",

@@ -17,7 +17,7 @@ from hasteward_lab.api.selectors import both
 
 Object = dict[str, Any]
 
-_STALE = (
+_STALE_TOKEN_MESSAGE = (
     "The provided continue parameter is too old to display a consistent list result. You can start a new "
     "list without the continue parameter, or use the continue token in this response to retrieve the "
     "remainder of the results. Continuing with the provided token results in an inconsistent list - objects "
@@ -27,19 +27,19 @@ _STALE = (
 
 
 def answer(request: web.Request, target: Target, context: ApiContext) -> web.Response:
-    """Answer a list request."""
+    """Answer a list request with the matching objects, or with one page of them if it sets `limit`."""
     query = request.query
     match = both(query.get("labelSelector", ""), query.get("fieldSelector", ""), target.resource)
     namespace = target.namespace or None
-    version, start = _place(query.get("continue", ""), query, context)
+    version, start = _list_position(query.get("continue", ""), query, context)
     stored = events.stored(target.resource)
     try:
         rows = context.store.listing_at(stored, namespace, version)
     except ApiError as error:
         if error.code == 410 and start:
-            raise ApiError(410, _STALE) from None
+            raise ApiError(410, _STALE_TOKEN_MESSAGE) from None
         raise
-    rows = [events.shown(target.resource, item) for item in rows if _key(item) > start]
+    rows = [events.shown(target.resource, item) for item in rows if _sort_key(item) > start]
     items = [item for item in rows if match(item)]
     if stored == QUOTAS and namespace:
         pods, claims = context.store.listing(PODS, namespace), context.store.listing(CLAIMS, namespace)
@@ -50,7 +50,7 @@ def answer(request: web.Request, target: Target, context: ApiContext) -> web.Res
         if not (query.get("labelSelector") or query.get("fieldSelector")):
             meta["remainingItemCount"] = len(items) - limit
         items = items[:limit]
-        meta["continue"] = _token(version, _key(items[-1]))
+        meta["continue"] = _continue_token(version, _sort_key(items[-1]))
     return respond(request, target.resource, items, meta, context)
 
 
@@ -70,25 +70,28 @@ def respond(
     return web.json_response({"kind": kind, "apiVersion": api_version, "metadata": meta, "items": items})
 
 
-def _key(item: Object) -> tuple[str, str]:
+def _sort_key(item: Object) -> tuple[str, str]:
     return item["metadata"].get("namespace", ""), item["metadata"]["name"]
 
 
-def _place(token: str, query: Any, context: ApiContext) -> tuple[int, tuple[str, str]]:
-    """The resourceVersion to list at, and the key to continue after."""
+def _list_position(token: str, query: Any, context: ApiContext) -> tuple[int, tuple[str, str]]:
+    """Return the resourceVersion to list at, and the (namespace, name) to continue after.
+
+    `token` is the request's `continue` parameter, which is empty for the first page.
+    """
     current = context.store.version
     if token:
         try:
-            held = json.loads(base64.urlsafe_b64decode(token + "=="))
-            return int(held["rv"]), (held["start"][0], held["start"][1])
+            decoded = json.loads(base64.urlsafe_b64decode(token + "=="))
+            return int(decoded["rv"]), (decoded["start"][0], decoded["start"][1])
         except (ValueError, KeyError, TypeError):
             raise ApiError(400, f"continue key is not valid: {token}") from None
-    asked, how = query.get("resourceVersion", ""), query.get("resourceVersionMatch", "")
+    asked, match_mode = query.get("resourceVersion", ""), query.get("resourceVersionMatch", "")
     if not asked.isdigit() and asked:
         raise ApiError(400, f'Invalid value: "{asked}": strconv.ParseUint: parsing "{asked}": invalid syntax')
-    if how and not asked:
+    if match_mode and not asked:
         raise ApiError(400, "resourceVersionMatch is forbidden unless resourceVersion is provided")
-    if how == "Exact":
+    if match_mode == "Exact":
         return int(asked), ("", "")
     if asked and int(asked) > current:
         # The store rejects a version that is too new.
@@ -96,6 +99,7 @@ def _place(token: str, query: Any, context: ApiContext) -> tuple[int, tuple[str,
     return current, ("", "")
 
 
-def _token(version: int, last: tuple[str, str]) -> str:
+def _continue_token(version: int, last: tuple[str, str]) -> str:
+    """Encode the position after the object `last` as the `continue` token for the next page."""
     data = {"v": "meta.k8s.io/v1", "rv": version, "start": list(last)}
     return base64.urlsafe_b64encode(json.dumps(data, separators=(",", ":")).encode()).rstrip(b"=").decode()

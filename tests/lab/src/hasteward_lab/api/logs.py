@@ -20,11 +20,11 @@ if TYPE_CHECKING:
     from hasteward_lab.api.requests import Target
     from hasteward_lab.kubelet.logclock import LogClock
 
-_POLL = 0.2
+_POLL_SECONDS = 0.2
 _CHUNK = 1 << 16
 
 
-def _yes(request: web.Request, name: str) -> bool:
+def _query_flag(request: web.Request, name: str) -> bool:
     return request.query.get(name) in {"1", "true"}
 
 
@@ -32,37 +32,41 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
     """Send the log; with `follow`, keep sending until the client disconnects or the container exits."""
     pod = context.store.get(PODS, target.namespace, target.name)
     container = container_of(pod, request.query.get("container", ""), "initContainers")
-    previous = _yes(request, "previous")
+    previous = _query_flag(request, "previous")
     path = context.runtime.log_file(target.namespace, target.name, previous=previous, container=container)
     if path is None:
-        raise ApiError(400, _absent(pod["metadata"]["name"], container, previous=previous))
+        raise ApiError(400, _no_log_message(pod["metadata"]["name"], container, previous=previous))
     clock = context.runtime.log_clock(target.namespace, target.name, path)
     response = web.StreamResponse(headers={"Content-Type": "text/plain"})
     await response.prepare(request)
-    writer = _Writer(request, response, path, clock if _yes(request, "timestamps") else None)
-    writer.position = _start(request, path, clock)
-    following = _yes(request, "follow")
+    writer = _Writer(request, response, path, clock if _query_flag(request, "timestamps") else None)
+    writer.position = _start_offset(request, path, clock)
+    following = _query_flag(request, "follow")
     try:
         await writer.send(last=not following)
         while following:
             # Check before reading, so that output written just before the exit is still sent.
             following = context.runtime.writes(target.namespace, target.name, path)
-            await asyncio.sleep(_POLL if following else 0)
+            await asyncio.sleep(_POLL_SECONDS if following else 0)
             await writer.send(last=not following)
     except ConnectionError:
         pass
     return response
 
 
-def _absent(pod: str, container: str, *, previous: bool) -> str:
+def _no_log_message(pod: str, container: str, *, previous: bool) -> str:
     if previous:
         return f'previous terminated container "{container}" in pod "{pod}" not found'
     return f'container "{container}" in pod "{pod}" is waiting to start: ContainerCreating'
 
 
-def _start(request: web.Request, path: Path, clock: LogClock) -> int:
-    """The start offset from `sinceSeconds`, `sinceTime` and `tailLines`; the latest one wins."""
-    query, start = request.query, 0
+def _start_offset(request: web.Request, path: Path, clock: LogClock) -> int:
+    """Return the file offset at which the requested part of the log starts.
+
+    If `tailLines` is combined with `sinceSeconds` or `sinceTime`, the later offset wins.
+    """
+    query = request.query
+    start = 0
     if query.get("sinceSeconds"):
         start = clock.offset(time.time() - int(query["sinceSeconds"]))
     elif query.get("sinceTime"):
@@ -72,7 +76,9 @@ def _start(request: web.Request, path: Path, clock: LogClock) -> int:
         return start
     data = path.read_bytes()
     lines = data.splitlines(keepends=True)
-    return max(start, len(data) - sum(map(len, lines[max(0, len(lines) - int(tail)) :])))
+    first_line = max(0, len(lines) - int(tail))
+    tail_size = sum(map(len, lines[first_line:]))
+    return max(start, len(data) - tail_size)
 
 
 class _Writer:
@@ -84,7 +90,7 @@ class _Writer:
         self._response = response
         self._path = path
         self._clock = clock
-        self._left = int(request.query.get("limitBytes") or 1 << 62)
+        self._bytes_left = int(request.query.get("limitBytes") or 1 << 62)
         self.position = 0
 
     async def send(self, *, last: bool) -> None:
@@ -106,11 +112,13 @@ class _Writer:
             return
 
     def _stamp(self, clock: LogClock) -> bytes:
+        """Return the timestamp prefix for the log line at the current position."""
         written = dt.datetime.fromtimestamp(clock.written(self.position), dt.UTC)
         return written.strftime("%Y-%m-%dT%H:%M:%S.%f000Z ").encode()
 
     async def _write(self, data: bytes) -> None:
-        data = data[: self._left]
-        self._left -= len(data)
+        """Send as much of the data as the request's `limitBytes` still allows."""
+        data = data[: self._bytes_left]
+        self._bytes_left -= len(data)
         if data:
             await self._response.write(data)

@@ -10,19 +10,20 @@ MAX_FRAME = 32 << 20
 
 
 def frames(channel: int, data: bytes) -> bytes:
-    """Data as binary WebSocket frames of at most 32 KiB payload, ready for the wire."""
+    """Encode data as binary WebSocket frames, each with the channel byte and at most 32 KiB of data."""
     parts: list[bytes | memoryview] = []
     view = memoryview(data)
     for start in range(0, len(data), PAYLOAD):
         piece = view[start : start + PAYLOAD]
         size = len(piece) + 1
+        # 0x82 is a final binary frame. The length 126 means that a 16-bit length follows.
         head = struct.pack("!BB", 0x82, size) if size < 126 else struct.pack("!BBH", 0x82, 126, size)
         parts += [head, bytes((channel,)), piece]
     return b"".join(parts)
 
 
 def exit_status(code: int) -> dict[str, object]:
-    """The Status of an ended process; one killed by a signal counts as 128 + signal."""
+    """Return the Status for a process's return code; death by a signal is reported as 128 + signal."""
     if code == 0:
         return {"metadata": {}, "status": "Success"}
     shown = 128 - code if code < 0 else code

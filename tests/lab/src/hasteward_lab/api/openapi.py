@@ -57,7 +57,10 @@ _METADATA: Object = {
 
 
 def index(catalog: Catalog) -> Object:
-    """`/openapi/v3`. Clients cache by the hash, so it is derived from the content."""
+    """Return the document at `/openapi/v3`: the URL of each group's schemas.
+
+    Clients cache by the hash in the URL, so it is derived from the content.
+    """
     paths = {}
     for name, version in catalog.group_versions():
         path = f"apis/{name}/{version}" if name else f"api/{version}"
@@ -68,7 +71,7 @@ def index(catalog: Catalog) -> Object:
 
 
 def document(catalog: Catalog, name: str, version: str) -> Object:
-    """The schemas of one group."""
+    """Return the OpenAPI v3 document for one version of the API group `name`."""
     schemas: Object = {_META: _METADATA}
     paths: Object = {}
     for resource in catalog.resources():
@@ -83,33 +86,33 @@ def document(catalog: Catalog, name: str, version: str) -> Object:
         content = {"application/json": {"schema": {"$ref": f"#/components/schemas/{title}"}}}
         answers = {"200": {"description": "OK", "content": content}}
         operation = {"x-kubernetes-group-version-kind": kind, "parameters": parameters, "responses": answers}
-        action = {"get": "get", "patch": "patch"}
         paths[f"{base}{scope}/{resource.plural}/{{name}}"] = {
-            verb: {**operation, "x-kubernetes-action": word} for verb, word in action.items()
+            verb: {**operation, "x-kubernetes-action": verb} for verb in ("get", "patch")
         }
     info = {"title": "Kubernetes", "version": VERSION["gitVersion"]}
     return {"openapi": "3.0.0", "info": info, "paths": paths, "components": {"schemas": schemas}}
 
 
 def _schema(resource: Resource, catalog: Catalog) -> Object:
-    defined = catalog.version_of(resource)
-    described = f"{resource.kind} is served by the lab; its fields are not checked."
+    """Return a resource's OpenAPI schema: its CRD's, or for a built-in kind a schema that allows anything."""
+    crd_version = catalog.version_of(resource)
+    description = f"{resource.kind} is served by the lab; its fields are not checked."
     open_part = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     schema: Object = {
         **open_part,
-        "description": described,
+        "description": description,
         "properties": {"spec": open_part, "status": open_part},
     }
-    if defined is not None:
-        schema = structural.schema_of(defined)
-    known = {
+    if crd_version is not None:
+        schema = structural.schema_of(crd_version)
+    standard_properties = {
         "apiVersion": {**_TEXT, "description": "The versioned schema of this representation of an object."},
         "kind": {**_TEXT, "description": "The REST resource this object represents."},
         "metadata": {"allOf": [{"$ref": f"#/components/schemas/{_META}"}], "default": {}},
     }
-    return {**schema, "properties": {**known, **_others(schema)}}
+    return {**schema, "properties": {**standard_properties, **_kind_specific_properties(schema)}}
 
 
-def _others(schema: Object) -> Object:
+def _kind_specific_properties(schema: Object) -> Object:
     properties: Object = schema.get("properties", {})
     return {key: value for key, value in properties.items() if key not in {"apiVersion", "kind", "metadata"}}

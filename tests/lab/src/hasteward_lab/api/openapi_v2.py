@@ -14,10 +14,17 @@ Object = dict[str, Any]
 
 # kubectl requests this type with an `@`, but cannot parse that form in the response.
 CONTENT_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-_OPEN = "x-kubernetes-preserve-unknown-fields"
+_PRESERVE_UNKNOWN = "x-kubernetes-preserve-unknown-fields"
 # Protobuf field numbers of a schema's string fields.
 _TEXTS = {"format": 2, "title": 3, "description": 4, "pattern": 13}
-_DEFAULT, _REQUIRED, _ADDITIONAL, _TYPE, _ITEMS, _PROPERTIES, _EXTENSION = 5, 19, 21, 22, 23, 25, 31
+# Protobuf field numbers of a schema's other fields.
+_DEFAULT = 5
+_REQUIRED = 19
+_ADDITIONAL = 21
+_TYPE = 22
+_ITEMS = 23
+_PROPERTIES = 25
+_EXTENSION = 31
 
 
 def document(catalog: Catalog) -> bytes:
@@ -25,60 +32,67 @@ def document(catalog: Catalog) -> bytes:
     schemas: Object = {}
     for name, version in catalog.group_versions():
         for title, schema in openapi.document(catalog, name, version)["components"]["schemas"].items():
-            if _OPEN not in schema:
+            if _PRESERVE_UNKNOWN not in schema:
                 schemas[title] = schema
-    definitions = b"".join(_sub(1, _named(name, _schema(row))) for name, row in schemas.items())
-    info = _text(1, "Kubernetes") + _text(2, str(VERSION["gitVersion"]))
-    return _text(1, "2.0") + _sub(2, info) + _sub(8, b"") + _sub(9, definitions)
+    definitions = b"".join(_field(1, _named(name, _encode_schema(row))) for name, row in schemas.items())
+    info = _text_field(1, "Kubernetes") + _text_field(2, str(VERSION["gitVersion"]))
+    # The fields are: swagger version, info, paths and definitions.
+    return _text_field(1, "2.0") + _field(2, info) + _field(8, b"") + _field(9, definitions)
 
 
-def _schema(schema: Object) -> bytes:
+def _encode_schema(schema: Object) -> bytes:
+    """Encode an OpenAPI v3 schema as the protobuf message of a v2 schema."""
     reference = schema.get("$ref")
     if reference:
-        return _text(1, reference.replace("#/components/schemas/", "#/definitions/"))
-    if schema.get(_OPEN):
+        return _text_field(1, reference.replace("#/components/schemas/", "#/definitions/"))
+    if schema.get(_PRESERVE_UNKNOWN):
         # A schema that preserves unknown fields must not describe its content.
-        closed = {"properties", "items", "additionalProperties", "type", "default"}
-        schema = {key: value for key, value in schema.items() if key not in closed}
-    parts = [_text(number, schema[name]) for name, number in _TEXTS.items() if name in schema]
+        content_keys = {"properties", "items", "additionalProperties", "type", "default"}
+        schema = {key: value for key, value in schema.items() if key not in content_keys}
+    parts = [_text_field(number, schema[name]) for name, number in _TEXTS.items() if name in schema]
     if "default" in schema:
-        parts.append(_sub(_DEFAULT, _any(schema["default"])))
-    parts += [_text(_REQUIRED, name) for name in schema.get("required", [])]
+        parts.append(_field(_DEFAULT, _yaml_value(schema["default"])))
+    parts += [_text_field(_REQUIRED, name) for name in schema.get("required", [])]
     if isinstance(schema.get("additionalProperties"), dict):
-        parts.append(_sub(_ADDITIONAL, _sub(1, _schema(schema["additionalProperties"]))))
+        parts.append(_field(_ADDITIONAL, _field(1, _encode_schema(schema["additionalProperties"]))))
     if "type" in schema:
-        parts.append(_sub(_TYPE, _text(1, schema["type"])))
+        parts.append(_field(_TYPE, _text_field(1, schema["type"])))
     if "items" in schema:
-        parts.append(_sub(_ITEMS, _sub(1, _schema(schema["items"]))))
+        parts.append(_field(_ITEMS, _field(1, _encode_schema(schema["items"]))))
     alternatives = schema.get("allOf", [])
     if len(alternatives) == 1 and "$ref" in alternatives[0]:
-        return _schema(alternatives[0])
+        return _encode_schema(alternatives[0])
     if "properties" in schema:
-        rows = (_sub(1, _named(name, _schema(row))) for name, row in schema["properties"].items())
-        parts.append(_sub(_PROPERTIES, b"".join(rows)))
+        properties = (
+            _field(1, _named(name, _encode_schema(child))) for name, child in schema["properties"].items()
+        )
+        parts.append(_field(_PROPERTIES, b"".join(properties)))
     extensions = ((key, value) for key, value in schema.items() if key.startswith("x-"))
-    parts += [_sub(_EXTENSION, _named(key, _any(value))) for key, value in extensions]
+    parts += [_field(_EXTENSION, _named(key, _yaml_value(value))) for key, value in extensions]
     return b"".join(parts)
 
 
 def _named(name: str, value: bytes) -> bytes:
-    return _text(1, name) + _sub(2, value)
+    """Encode a protobuf message that pairs a name with an encoded value."""
+    return _text_field(1, name) + _field(2, value)
 
 
-def _any(value: Any) -> bytes:
+def _yaml_value(value: Any) -> bytes:
     """Encode a value as YAML (JSON is valid YAML)."""
-    return _text(2, json.dumps(value))
+    return _text_field(2, json.dumps(value))
 
 
-def _text(number: int, value: str) -> bytes:
-    return _sub(number, value.encode())
+def _text_field(number: int, value: str) -> bytes:
+    return _field(number, value.encode())
 
 
-def _sub(number: int, value: bytes) -> bytes:
+def _field(number: int, value: bytes) -> bytes:
+    """Encode a length-delimited protobuf field (wire type 2)."""
     return bytes((*_varint(number << 3 | 2), *_varint(len(value)))) + value
 
 
 def _varint(value: int) -> Iterable[int]:
+    """Yield the bytes of a protobuf varint: seven bits each, the lowest first."""
     while value > 0x7F:
         yield value & 0x7F | 0x80
         value >>= 7

@@ -19,22 +19,23 @@ _DELAY = 0.05
 
 
 def endpoint(context: ApiContext, runner: web.AppRunner) -> Callable[[Json], Awaitable[Json]]:
-    """The endpoint `/lab/restart`; `seconds` is the length of the outage."""
-    under_way: set[asyncio.Task[None]] = set()
+    """Return the handler of `/lab/restart`; `seconds` in the request is the length of the outage."""
+    tasks: set[asyncio.Task[None]] = set()
 
-    async def go(seconds: float) -> None:
+    async def simulate_outage(seconds: float) -> None:
         await asyncio.sleep(_DELAY)
         context.away = True
-        for connection in runner.server.connections if runner.server else []:
+        connections = runner.server.connections if runner.server else []
+        for connection in connections:
             if connection.transport:
                 connection.transport.abort()
         await asyncio.sleep(seconds)
         context.away = False
 
     async def restart(body: Json) -> Json:
-        task = asyncio.create_task(go(float(body.get("seconds", 1.0))))
-        under_way.add(task)
-        task.add_done_callback(under_way.discard)
+        task = asyncio.create_task(simulate_outage(float(body.get("seconds", 1.0))))
+        tasks.add(task)
+        task.add_done_callback(tasks.discard)
         return {}
 
     return restart

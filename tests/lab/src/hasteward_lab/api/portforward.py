@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 PROTOCOL = "portforward.k8s.io"
 TUNNELED = f"SPDY/3.1+{PROTOCOL}"
-_READ = 64 << 10
+_READ_SIZE = 64 << 10
 
 
 async def serve(request: web.Request, target: Target, context: ApiContext) -> web.StreamResponse:
@@ -48,14 +48,15 @@ class _Forwarding:
         self._pairs: dict[str, dict[str, tunnel.Stream]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def run(self, each: tunnel.Tunnel) -> None:
+    async def run(self, client: tunnel.Tunnel) -> None:
         """Forward connections until the client disconnects."""
-        while stream := await each.opened.get():
-            self._opened(stream)
+        while stream := await client.opened.get():
+            self._add_stream(stream)
         for task in self._tasks:
             task.cancel()
 
-    def _opened(self, stream: tunnel.Stream) -> None:
+    def _add_stream(self, stream: tunnel.Stream) -> None:
+        """Register a new stream, and connect to the pod once its request has a data and an error stream."""
         pair = self._pairs.setdefault(stream.headers.get("requestid", ""), {})
         pair[stream.kind] = stream
         if {"data", "error"} <= set(pair):
@@ -64,22 +65,24 @@ class _Forwarding:
             task.add_done_callback(self._tasks.discard)
 
     async def _connect(self, data: tunnel.Stream, error: tunnel.Stream) -> None:
-        port, target = int(data.headers.get("port", "0")), self._target
+        """Relay the data stream to its port in the pod; report a failure to connect on the error stream."""
+        port = int(data.headers.get("port", "0"))
+        target = self._target
         try:
             socket = await self._runtime.dial(target.namespace, target.name, port)
         except (OSError, ContainerNotRunningError) as problem:
-            told = f"failed to connect to localhost:{port} inside the pod's network: {problem}"
-            await error.write(f"error forwarding port {port} to pod {target.name}: {told}".encode())
+            reason = f"failed to connect to localhost:{port} inside the pod's network: {problem}"
+            await error.write(f"error forwarding port {port} to pod {target.name}: {reason}".encode())
         else:
             reader, writer = await asyncio.open_connection(sock=socket)
             with contextlib.suppress(OSError):
-                await _both_ways(data, reader, writer)
+                await _relay(data, reader, writer)
             writer.close()
         await data.close()
         await error.close()
 
 
-async def _both_ways(data: tunnel.Stream, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _relay(data: tunnel.Stream, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Relay bytes in both directions until the pod closes its side."""
 
     async def inwards() -> None:
@@ -90,7 +93,7 @@ async def _both_ways(data: tunnel.Stream, reader: asyncio.StreamReader, writer: 
 
     sending = asyncio.get_running_loop().create_task(inwards())
     try:
-        while block := await reader.read(_READ):
+        while block := await reader.read(_READ_SIZE):
             await data.write(block)
     finally:
         sending.cancel()

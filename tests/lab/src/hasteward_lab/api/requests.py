@@ -15,7 +15,7 @@ from hasteward_lab.api.resources import Resource
 from hasteward_lab.faults import Call
 
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-_ONE_NAME = re.compile(r"^metadata\.name==?([^,!]+)$")
+_NAME_SELECTOR = re.compile(r"^metadata\.name==?([^,!]+)$")
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class Target:
     said_name: str = ""
 
     def call(self, user: str, command: str = "") -> Call:
-        """The request as a `Call`, which the audit log and faults use."""
+        """Return the request as a `Call`, which the audit log and faults use."""
         return Call(
             user=user,
             verb=self.verb,
@@ -45,8 +45,8 @@ class Target:
         )
 
     def attributes(self, user: User) -> Attributes:
-        """The request's authorization attributes."""
-        own = self.resource.plural == "namespaces"
+        """Return the request's authorization attributes."""
+        is_namespace = self.resource.plural == "namespaces"
         return Attributes(
             user,
             self.verb,
@@ -54,13 +54,17 @@ class Target:
             resource=self.resource.plural,
             subresource=self.subresource,
             # A namespace counts as being in itself: a Role in it can allow reading it.
-            namespace=self.name if own else self.namespace,
+            namespace=self.name if is_namespace else self.namespace,
             name=self.said_name,
         )
 
 
 def parse(request: web.Request, catalog: Catalog) -> Target | None:
-    """Parse a request; None for a non-resource path. A resource that is not served gets an empty kind."""
+    """Parse a resource request; return None for any other path.
+
+    An example path is `/apis/apps/v1/namespaces/db/statefulsets/pg/scale`. A resource that is not served gets
+    an empty kind.
+    """
     parts = [part for part in request.path.split("/") if part]
     if len(parts) >= 3 and parts[0] == "api":
         group, version, rest = "", parts[1], parts[2:]
@@ -72,17 +76,19 @@ def parse(request: web.Request, catalog: Catalog) -> Target | None:
     if rest[0] == "namespaces" and len(rest) > 2 and rest[2] not in {"status", "finalize"}:
         namespace, rest = rest[1], rest[2:]
     resource = catalog.find(group, version, rest[0]) or Resource(group, version, rest[0], "")
-    name, subresource = [*rest[1:], "", ""][:2]
+    name = rest[1] if len(rest) > 1 else ""
+    subresource = rest[2] if len(rest) > 2 else ""
     if len(rest) > 3 and subresource != "proxy":
         raise ApiError(404, "the server could not find the requested resource", details={})
-    tail = request.path.partition("/proxy/")[2] if subresource == "proxy" else ""
-    target = Target(resource, namespace, name, subresource, "", tail, name)
+    proxied_path = request.path.partition("/proxy/")[2] if subresource == "proxy" else ""
+    target = Target(resource, namespace, name, subresource, verb="", rest=proxied_path, said_name=name)
     target = replace(target, verb=_verb(request, target))
-    one = _ONE_NAME.match(request.query.get("fieldSelector", ""))
-    return replace(target, said_name=one[1]) if one and not name else target
+    name_selector = _NAME_SELECTOR.match(request.query.get("fieldSelector", ""))
+    return replace(target, said_name=name_selector[1]) if name_selector and not name else target
 
 
 def _verb(request: web.Request, target: Target) -> str:
+    """Return the Kubernetes verb of an HTTP request; raise 405 for an unsupported method."""
     if request.method in {"GET", "HEAD"}:
         if request.query.get("watch") in {"1", "true"} and target.subresource not in {"exec", "proxy"}:
             return "watch"
@@ -94,7 +100,7 @@ def _verb(request: web.Request, target: Target) -> str:
 
 
 def group_version(request: web.Request) -> tuple[str, str] | None:
-    """The (group, version) of a discovery request; None when it is none."""
+    """Return the (group, version) of a discovery request; None for any other path."""
     parts = [part for part in request.path.split("/") if part]
     if len(parts) == 2 and parts[0] == "api":
         return "", parts[1]

@@ -132,12 +132,16 @@ _OTHERS = (
 )
 # Custom resources that the lab's code refers to by constant.
 NAMED = (
-    *(CLUSTERS, BACKUPS, SCHEDULED_BACKUPS, QUORUMS),
+    CLUSTERS,
+    BACKUPS,
+    SCHEDULED_BACKUPS,
+    QUORUMS,
     *(Resource("postgresql.cnpg.io", "v1", plural, kind, has_status=True) for plural, kind in _OTHERS),
 )
 
 
 def _review(group: str, plural: str, kind: str, *, namespaced: bool = False) -> Resource:
+    """Define a review resource, such as TokenReview, which supports only `create`."""
     return Resource(group, "v1", plural, kind, namespaced=namespaced, verbs=("create",))
 
 
@@ -151,6 +155,7 @@ SELF_REVIEWS = _review("authentication.k8s.io", "selfsubjectreviews", "SelfSubje
 TOKEN_REVIEWS = _review("authentication.k8s.io", "tokenreviews", "TokenReview")
 REVIEWS = (ACCESS_REVIEWS, RULES_REVIEWS, OTHERS_REVIEWS, LOCAL_REVIEWS, SELF_REVIEWS, TOKEN_REVIEWS)
 
+#: All built-in resources.
 TABLE = (
     PODS,
     SECRETS,

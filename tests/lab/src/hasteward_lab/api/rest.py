@@ -24,12 +24,12 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
         raise ApiError(405, "the server does not allow this method on the requested resource", details={})
     if target.resource in REVIEWS:
         body = await writes.incoming(request)
-        answered = reviews.answer(target.resource, body, context, request["user"])
-        return web.json_response(answered, status=201)
+        review = reviews.answer(target.resource, body, context, request["user"])
+        return web.json_response(review, status=201)
     if target.subresource:
-        small = await _subresource(request, target, context)
-        if small is not None:
-            return small
+        response = await _serve_subresource(request, target, context)
+        if response is not None:
+            return response
     if target.verb in {"delete", "deletecollection"}:
         return await deletes.answer(request, target, context)
     if target.verb == "list":
@@ -38,11 +38,16 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
         stored = events.stored(target.resource)
         item = context.store.get(stored, target.namespace, target.name)
         return answer(request, target, events.shown(target.resource, item), context)
-    return await _write(request, target, context)
+    return await _serve_write(request, target, context)
 
 
-async def _subresource(request: web.Request, target: Target, context: ApiContext) -> web.Response | None:
-    """Handle the scale, token and eviction subresources; None for `status`."""
+async def _serve_subresource(
+    request: web.Request, target: Target, context: ApiContext
+) -> web.Response | None:
+    """Handle the scale, token and eviction subresources; raise 404 for an unknown subresource.
+
+    Returns None for `status`, which the caller serves like the object itself.
+    """
     if target.subresource == "status" and target.resource.has_status:
         return None
     if target.subresource in target.resource.subresources:
@@ -55,7 +60,8 @@ async def _subresource(request: web.Request, target: Target, context: ApiContext
     raise ApiError(404, "the server could not find the requested resource", details={})
 
 
-async def _write(request: web.Request, target: Target, context: ApiContext) -> web.Response:
+async def _serve_write(request: web.Request, target: Target, context: ApiContext) -> web.Response:
+    """Handle a create, update or patch. A CRD is marked as Established at once."""
     write = Write.of(request, target, context)
     code = 200
     if target.verb == "patch":
@@ -80,8 +86,10 @@ def answer(
     if table.wanted(accept):
         meta = {"resourceVersion": item["metadata"].get("resourceVersion", "")}
         include = request.query.get("includeObject", "")
-        defined = context.catalog.version_of(target.resource)
-        return web.json_response(table.render(target.resource, [item], meta, include, defined), status=code)
+        crd_version = context.catalog.version_of(target.resource)
+        return web.json_response(
+            table.render(target.resource, [item], meta, include, crd_version), status=code
+        )
     if "as=PartialObjectMetadata" in accept:
         item = table.partial(item)
     return web.json_response(item, status=code)

@@ -31,13 +31,13 @@ class Runtime(Protocol):
         """Connect to a port from inside the pod's network namespace; OSError if nothing listens."""
 
     def log_file(self, namespace: str, pod: str, *, previous: bool, container: str = "") -> Path | None:
-        """The container's output so far; None when it never ran. No name means the first container."""
+        """Return a container's log file; None if it never ran. No name means the first container."""
 
     def writes(self, namespace: str, pod: str, log: Path) -> bool:
-        """Say whether the container that writes this log still runs."""
+        """Return whether the container that writes this log still runs."""
 
     def log_clock(self, namespace: str, pod: str, log: Path) -> LogClock:
-        """The timestamps of a log."""
+        """Return the clock that records when each part of a log was written."""
 
     def adopt(self, process: subprocess.Popen[bytes], held: list[IO[bytes]]) -> None:
         """Take over a process whose client disconnected; its pipes stay open and unread until it exits."""

@@ -23,7 +23,7 @@ Key = tuple[str, str]
 _GRACEFUL = {"pods"}
 # Only marked for deletion: a controller empties and then removes them.
 _EMPTIED_FIRST = {"namespaces"}
-_PROPAGATION = {"Orphan": "orphan", "Foreground": "foregroundDeletion"}
+_PROPAGATION_FINALIZERS = {"Orphan": "orphan", "Foreground": "foregroundDeletion"}
 # The initial status of a new object.
 _INITIAL_STATUS = {
     "pods": {"phase": "Pending", "qosClass": "BestEffort"},
@@ -44,12 +44,12 @@ class Event:
 
 
 def now(later: int = 0) -> str:
-    """The current time plus `later` seconds, as a Kubernetes timestamp."""
+    """Return the current time plus `later` seconds, as a Kubernetes timestamp."""
     return (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=later)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def generated() -> str:
-    """A random five-character suffix for `generateName`."""
+    """Return a random five-character suffix for `generateName`."""
     return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
@@ -76,27 +76,27 @@ class Store:
         return self._version
 
     def get(self, resource: Resource, namespace: str, name: str) -> Object:
-        """One object; 404 when it is not there."""
-        return copied(self._find(resource, namespace, name))
+        """Return a copy of an object; raise 404 if it does not exist."""
+        return copied(self._stored_object(resource, namespace, name))
 
     def find(self, resource: Resource, namespace: str, name: str) -> Object | None:
-        """One object, or None."""
-        found = self._objects.get(resource, {}).get((namespace, name))
-        return None if found is None else copied(found)
+        """Return a copy of an object, or None if it does not exist."""
+        item = self._objects.get(resource, {}).get((namespace, name))
+        return None if item is None else copied(item)
 
     def listing(self, resource: Resource, namespace: str | None = None) -> list[Object]:
-        """All objects of a kind, of one namespace or of all, by name."""
+        """Return copies of all objects of a kind, sorted by namespace and name. None means all namespaces."""
         rows = sorted(self._objects.get(resource, {}).items())
         return [copied(item) for (ns, _), item in rows if namespace in {None, ns}]
 
     def everything(self) -> list[tuple[Resource, Object]]:
-        """Every object with its resource. The objects are not copies: do not modify them."""
+        """Return every object with its resource. The objects are not copies: do not modify them."""
         return [(resource, item) for resource, rows in self._objects.items() for item in rows.values()]
 
     def listing_at(self, resource: Resource, namespace: str | None, version: int) -> list[Object]:
-        """All objects of a kind at a resourceVersion; 410 if it is too old.
+        """Return all objects of a kind as they were at a resourceVersion, by undoing the later changes.
 
-        The objects are not copies: do not modify them.
+        Raises 410 if the version is too old. The objects are not copies: do not modify them.
         """
         if version > self._version:
             raise too_large(version, self._version)
@@ -128,8 +128,7 @@ class Store:
         key = (meta.get("namespace", "") if resource.namespaced else "", meta["name"])
         if key in self._objects.get(resource, {}):
             raise already_exists(resource.plural, resource.group, key[1])
-        if resource in {PODS, CLAIMS} and (quotas := self.listing(QUOTAS, key[0])):
-            quota.admit(resource.plural, item, quotas, self.listing(resource, key[0]))
+        self._check_quotas(resource, item, namespace=key[0])
         item["apiVersion"], item["kind"] = resource.api_version, resource.kind
         meta.update({"uid": str(uuid.uuid4()), "creationTimestamp": now()})
         for field in ("resourceVersion", "deletionTimestamp", "deletionGracePeriodSeconds", "generation"):
@@ -138,16 +137,21 @@ class Store:
             meta["generation"] = 1
         if resource.has_status and not status:
             item.pop("status", None)
-            item |= (
-                {"status": dict(_INITIAL_STATUS[resource.plural])}
-                if resource.plural in _INITIAL_STATUS
-                else {}
-            )
+            if resource.plural in _INITIAL_STATUS:
+                item["status"] = dict(_INITIAL_STATUS[resource.plural])
         if resource.plural == "secrets" and "stringData" in item:
             item = _encode_secret(item)
         if not dry:
             self._commit(resource, key, None, item)
         return copied(item)
+
+    def _check_quotas(self, resource: Resource, item: Object, namespace: str) -> None:
+        """Raise 403 if a new pod or PVC violates a ResourceQuota of its namespace."""
+        if resource not in {PODS, CLAIMS}:
+            return
+        quotas = self.listing(QUOTAS, namespace)
+        if quotas:
+            quota.admit(resource.plural, item, quotas, self.listing(resource, namespace))
 
     def update(self, resource: Resource, body: Object, *, status: bool = False, dry: bool = False) -> Object:
         """Replace an object; 409 if its resourceVersion is stale.
@@ -156,7 +160,7 @@ class Store:
         """
         meta = body.get("metadata", {})
         key = (meta.get("namespace", "") if resource.namespaced else "", meta.get("name", ""))
-        old = self._find(resource, *key)
+        old = self._stored_object(resource, *key)
         based_on = meta.get("resourceVersion")
         if based_on and based_on != old["metadata"]["resourceVersion"]:
             raise conflict(resource.plural, resource.group, key[1])
@@ -172,9 +176,11 @@ class Store:
         if resource.plural == "secrets" and "stringData" in new:
             new = _encode_secret(new)
         self._keep_identity(resource, old, new)
-        if dry or _same(new, old):
-            return new if dry else copied(old)
-        if self._removable(resource, new):
+        if dry:
+            return new
+        if _is_unchanged(new, old):
+            return copied(old)
+        if self._is_removable(resource, new):
             self._commit(resource, key, old, None)
             return new
         self._commit(resource, key, old, new)
@@ -191,7 +197,7 @@ class Store:
         change(new)
         self._keep_identity(resource, old, new)
         if new != old:
-            self._commit(resource, (namespace, name), old, None if self._removable(resource, new) else new)
+            self._commit(resource, (namespace, name), old, None if self._is_removable(resource, new) else new)
         return copied(new)
 
     def delete(
@@ -205,16 +211,17 @@ class Store:
         dry: bool = False,
     ) -> Object:
         """Delete an object, or mark it as terminating if it has finalizers or a grace period."""
-        old = self._find(resource, namespace, name)
+        old = self._stored_object(resource, namespace, name)
         new = copied(old)
         meta = new["metadata"]
-        finalizer = _PROPAGATION.get(propagation)
+        finalizer = _PROPAGATION_FINALIZERS.get(propagation)
         if finalizer and finalizer not in meta.get("finalizers", []):
             meta["finalizers"] = [*meta.get("finalizers", []), finalizer]
-        seconds = self._grace(resource, old, grace)
-        if dry or (seconds == 0 and resource.plural not in _EMPTIED_FIRST and not meta.get("finalizers")):
-            if not dry:
-                self._commit(resource, (namespace, name), old, None)
+        seconds = self._grace_seconds(resource, old, grace)
+        if dry:
+            return new
+        if seconds == 0 and resource.plural not in _EMPTIED_FIRST and not meta.get("finalizers"):
+            self._commit(resource, (namespace, name), old, None)
             return new
         if "deletionTimestamp" not in meta:
             meta["deletionTimestamp"] = now(seconds)
@@ -226,18 +233,18 @@ class Store:
         return copied(new)
 
     @staticmethod
-    def _grace(resource: Resource, item: Object, asked: int | None) -> int:
-        """The grace period in seconds; 0 for a pod that is unscheduled or has finished."""
+    def _grace_seconds(resource: Resource, item: Object, requested: int | None) -> int:
+        """Return the grace period of a deletion in seconds. Only scheduled, unfinished pods have one."""
         if resource.plural not in _GRACEFUL:
             return 0
         if not item["spec"].get("nodeName") or item.get("status", {}).get("phase") in {"Succeeded", "Failed"}:
             return 0
-        usual = item["spec"].get("terminationGracePeriodSeconds", 30)
-        return int(usual if asked is None or asked < 0 else asked)
+        default = item["spec"].get("terminationGracePeriodSeconds", 30)
+        return int(default if requested is None or requested < 0 else requested)
 
     @staticmethod
-    def _removable(resource: Resource, item: Object) -> bool:
-        """Whether a terminating object can be removed now."""
+    def _is_removable(resource: Resource, item: Object) -> bool:
+        """Return whether an object is terminating and nothing delays its removal any more."""
         meta = item["metadata"]
         if "deletionTimestamp" not in meta or meta.get("finalizers") or resource.plural in _EMPTIED_FIRST:
             return False
@@ -282,11 +289,12 @@ class Store:
         """End a subscription."""
         self._listeners.discard(queue)
 
-    def _find(self, resource: Resource, namespace: str, name: str) -> Object:
-        found = self._objects.get(resource, {}).get((namespace, name))
-        if found is None:
+    def _stored_object(self, resource: Resource, namespace: str, name: str) -> Object:
+        """Return the stored object itself, not a copy; raise 404 if it does not exist."""
+        item = self._objects.get(resource, {}).get((namespace, name))
+        if item is None:
             raise not_found(resource.plural, resource.group, name)
-        return found
+        return item
 
     @staticmethod
     def _keep_identity(resource: Resource, old: Object, new: Object) -> None:
@@ -302,6 +310,10 @@ class Store:
             meta["generation"] = kept.get("generation", 0) + 1
 
     def _commit(self, resource: Resource, key: Key, old: Object | None, new: Object | None) -> None:
+        """Store a change under the next resourceVersion, and notify watches and hooks.
+
+        `old` is None for a creation, and `new` is None for a deletion.
+        """
         self._version += 1
         table = self._objects.setdefault(resource, {})
         if new is None:
@@ -323,8 +335,8 @@ class Store:
             hook(event)
 
 
-def _same(new: Object, old: Object) -> bool:
-    """Say whether a write changed nothing; the times of managed fields do not count."""
+def _is_unchanged(new: Object, old: Object) -> bool:
+    """Return whether a write changed nothing; the times of managed fields do not count."""
 
     def plain(item: Object) -> Object:
         meta = {key: value for key, value in item["metadata"].items() if key != "managedFields"}
@@ -336,6 +348,7 @@ def _same(new: Object, old: Object) -> bool:
 
 
 def _encode_secret(item: Object) -> Object:
+    """Return the Secret with its `stringData` moved into `data` as base64, as the API server does."""
     import base64
 
     data = {key: base64.b64encode(value.encode()).decode() for key, value in item["stringData"].items()}

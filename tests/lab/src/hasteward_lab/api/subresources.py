@@ -30,60 +30,62 @@ async def token(request: web.Request, target: Target, context: ApiContext) -> we
 async def scale(request: web.Request, target: Target, context: ApiContext) -> web.Response:
     """Read or change the desired number of replicas."""
     item = context.store.get(target.resource, target.namespace, target.name)
-    paths = _paths(target, context)
-    shown = _scale(item, paths)
+    paths = _scale_paths(target, context)
+    current = _scale_object(item, paths)
     if target.verb == "get":
-        return web.json_response(shown)
+        return web.json_response(current)
     if target.verb == "patch":
         body = json.loads(await request.read())
-        json_kind = request.content_type == JSON_PATCH
-        wanted = json_patch.apply(shown, body) if json_kind else merge.merge(shown, body)
+        is_json_patch = request.content_type == JSON_PATCH
+        wanted = json_patch.apply(current, body) if is_json_patch else merge.merge(current, body)
     else:
         wanted = await bodies.read(request)
     replicas = (wanted.get("spec") or {}).get("replicas", 0)
     if not isinstance(replicas, int) or replicas < 0:
         raise ApiError(422, "spec.replicas: Invalid value: must be greater than or equal to 0")
-    given = wanted.get("metadata", {}).get("resourceVersion")
+    sent_version = wanted.get("metadata", {}).get("resourceVersion")
     new = copy.deepcopy(item)
-    _put(new, paths["spec"], replicas)
-    new["metadata"]["resourceVersion"] = given or item["metadata"]["resourceVersion"]
+    _set_at(new, paths["spec"], replicas)
+    new["metadata"]["resourceVersion"] = sent_version or item["metadata"]["resourceVersion"]
     write = Write.of(request, target, context)
-    return web.json_response(_scale(write.update(item, new), paths))
+    return web.json_response(_scale_object(write.update(item, new), paths))
 
 
-def _paths(target: Target, context: ApiContext) -> dict[str, list[str]]:
+def _scale_paths(target: Target, context: ApiContext) -> dict[str, list[str]]:
+    """Return the field paths of a kind's desired replicas, actual replicas and label selector."""
     version = context.catalog.version_of(target.resource)
-    found = (version or {}).get("subresources", {}).get("scale", {})
+    crd_scale = (version or {}).get("subresources", {}).get("scale", {})
     return {
-        "spec": found.get("specReplicasPath", ".spec.replicas").strip(".").split("."),
-        "status": found.get("statusReplicasPath", ".status.replicas").strip(".").split("."),
-        "selector": found.get("labelSelectorPath", "").strip(".").split("."),
+        "spec": crd_scale.get("specReplicasPath", ".spec.replicas").strip(".").split("."),
+        "status": crd_scale.get("statusReplicasPath", ".status.replicas").strip(".").split("."),
+        "selector": crd_scale.get("labelSelectorPath", "").strip(".").split("."),
     }
 
 
-def _look(item: Object, path: list[str]) -> Any:
-    found: Any = item
+def _value_at(item: Object, path: list[str]) -> Any:
+    value: Any = item
     for key in path:
-        found = found.get(key) if isinstance(found, dict) else None
-    return found
+        value = value.get(key) if isinstance(value, dict) else None
+    return value
 
 
-def _put(item: Object, path: list[str], value: Any) -> None:
+def _set_at(item: Object, path: list[str], value: Any) -> None:
     for key in path[:-1]:
         item = item.setdefault(key, {})
     item[path[-1]] = value
 
 
-def _scale(item: Object, paths: dict[str, list[str]]) -> Object:
+def _scale_object(item: Object, paths: dict[str, list[str]]) -> Object:
+    """Build an object's `Scale` subresource from the fields that `paths` point to."""
     keys = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
-    status = {"replicas": _look(item, paths["status"]) or 0}
+    status = {"replicas": _value_at(item, paths["status"]) or 0}
     labels = item.get("spec", {}).get("selector", {}).get("matchLabels") or {}
-    selector = _look(item, paths["selector"]) or ",".join(f"{k}={v}" for k, v in sorted(labels.items()))
+    selector = _value_at(item, paths["selector"]) or ",".join(f"{k}={v}" for k, v in sorted(labels.items()))
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
         "metadata": {key: item["metadata"][key] for key in keys if key in item["metadata"]},
-        "spec": {"replicas": _look(item, paths["spec"]) or 0},
+        "spec": {"replicas": _value_at(item, paths["spec"]) or 0},
         "status": {**status, "selector": selector} if selector else status,
     }
 
@@ -94,14 +96,14 @@ async def evict(request: web.Request, target: Target, context: ApiContext) -> we
     pod = context.store.get(PODS, target.namespace, target.name)
     for budget in context.store.listing(BUDGETS, target.namespace):
         labels = budget.get("spec", {}).get("selector", {}).get("matchLabels") or {}
-        about = label_selector(",".join(f"{key}={value}" for key, value in labels.items()))
-        if labels and about(pod) and budget.get("status", {}).get("disruptionsAllowed", 0) <= 0:
+        selects = label_selector(",".join(f"{key}={value}" for key, value in labels.items()))
+        if labels and selects(pod) and budget.get("status", {}).get("disruptionsAllowed", 0) <= 0:
             name = budget["metadata"]["name"]
-            told = f"The disruption budget {name} needs more healthy pods"
+            message = f"The disruption budget {name} needs more healthy pods"
             raise ApiError(
                 429,
                 "Cannot evict pod as it would violate the pod's disruption budget.",
-                details={"causes": [{"reason": "DisruptionBudget", "message": told}]},
+                details={"causes": [{"reason": "DisruptionBudget", "message": message}]},
             )
     grace = (body.get("deleteOptions") or {}).get("gracePeriodSeconds")
     context.store.delete(PODS, target.namespace, target.name, grace=grace)

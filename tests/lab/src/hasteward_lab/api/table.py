@@ -12,11 +12,13 @@ from hasteward_lab.api.resources import Resource
 
 Object = dict[str, Any]
 
-_STEP = re.compile(r"\.?([A-Za-z0-9_-]+)|\[(\d+)\]|\['([^']+)'\]|\[\?\(@\.(\w+)==[\"']([^\"']+)[\"']\)\]")
+_JSON_PATH_STEP = re.compile(
+    r"\.?([A-Za-z0-9_-]+)|\[(\d+)\]|\['([^']+)'\]|\[\?\(@\.(\w+)==[\"']([^\"']+)[\"']\)\]"
+)
 
 
 def wanted(accept: str) -> bool:
-    """Say whether the client asks for a table."""
+    """Return whether the client asks for a table."""
     return "as=Table" in accept
 
 
@@ -28,61 +30,73 @@ def render(
     `include` is the request's `includeObject`; `defined` is the CustomResourceDefinition version that
     supplies the printer columns.
     """
-    rows = columns.of(resource) if defined is None else _printer(defined)
+    table_columns = columns.of(resource) if defined is None else _printer_columns(defined)
+    rows = []
+    for item in items:
+        cells = [column.cell(item) for column in table_columns]
+        rows.append({"cells": cells, "object": _embedded_object(item, include)})
     return {
         "kind": "Table",
         "apiVersion": "meta.k8s.io/v1",
         "metadata": meta,
-        "columnDefinitions": [
-            {
-                "name": row.title,
-                "type": row.kind,
-                "format": "name" if row.title == "Name" else "",
-                "description": row.title,
-                "priority": row.priority,
-            }
-            for row in rows
-        ],
-        "rows": [{"cells": [row.cell(i) for row in rows], "object": _object(i, include)} for i in items],
+        "columnDefinitions": [_column_definition(column) for column in table_columns],
+        "rows": rows,
+    }
+
+
+def _column_definition(column: columns.Column) -> Object:
+    return {
+        "name": column.title,
+        "type": column.kind,
+        "format": "name" if column.title == "Name" else "",
+        "description": column.title,
+        "priority": column.priority,
     }
 
 
 def partial(item: Object) -> Object:
-    """The object as PartialObjectMetadata."""
+    """Return the object as PartialObjectMetadata."""
     kind = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1"}
     return {**kind, "metadata": item["metadata"]}
 
 
-def _object(item: Object, include: str) -> Object | None:
+def _embedded_object(item: Object, include: str) -> Object | None:
+    """Return what a table row embeds for this `includeObject`: nothing, the object, or its metadata."""
     if include == "None":
         return None
     return item if include == "Object" else partial(item)
 
 
-def _printer(defined: Object) -> list[columns.Column]:
-    rows = [columns.NAME]
-    given = defined.get("additionalPrinterColumns")
-    if not given:
+def _printer_columns(crd_version: Object) -> list[columns.Column]:
+    """Return the columns of a custom resource: its name, then its printer columns or else its age."""
+    result = [columns.NAME]
+    declared = crd_version.get("additionalPrinterColumns")
+    if not declared:
         return [columns.NAME, columns.AGE]
-    for row in given:
-        cell = _path(row["jsonPath"], date=row["type"] == "date")
-        rows.append(columns.Column(row["name"], cell, row["type"], row.get("priority", 0)))
-    return rows
+    for column in declared:
+        cell = _json_path_cell(column["jsonPath"], date=column["type"] == "date")
+        result.append(columns.Column(column["name"], cell, column["type"], column.get("priority", 0)))
+    return result
 
 
-def _path(path: str, *, date: bool) -> Callable[[Object], Any]:
+def _json_path_cell(path: str, *, date: bool) -> Callable[[Object], Any]:
+    """Return a cell function that shows the value at a JSONPath; a `date` is shown as an age."""
+
     def cell(item: Object) -> Any:
-        found = look(item, path)
-        if date and isinstance(found, str):
-            return columns.since(dt.datetime.fromisoformat(found))
-        return found
+        value = look(item, path)
+        if date and isinstance(value, str):
+            return columns.since(dt.datetime.fromisoformat(value))
+        return value
 
     return cell
 
 
 def look(item: Any, path: str) -> Any:
-    """The value at a simple JSONPath; None when it is not there."""
-    for name, index, quoted, key, value in _STEP.findall(path):
+    """Return the value at a simple JSONPath, or None if it is absent.
+
+    The supported steps are `.name`, `[0]`, `['name']` and `[?(@.type=="Ready")]`.
+    """
+    for name, index, quoted, key, value in _JSON_PATH_STEP.findall(path):
         if index:
             item = item[int(index)] if isinstance(item, list) and int(index) < len(item) else None
         elif key:

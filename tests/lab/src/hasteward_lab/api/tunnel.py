@@ -14,8 +14,8 @@ from hasteward_lab.api.wire import spdy
 if TYPE_CHECKING:
     from hasteward_lab.api.context import AuditRecord
 
-_READ = 64 << 10
-_QUEUED = 16
+_CHUNK_SIZE = 64 << 10
+_MAX_QUEUED_CHUNKS = 16
 # Seconds to let the client read the last frames before the connection closes.
 _CLOSE_TIMEOUT = 2.0
 
@@ -30,7 +30,7 @@ class Wire(Protocol):
         """Send bytes; ConnectionError if the client has disconnected."""
 
 
-class _Socket:
+class _WebSocketWire:
     """Frames in the messages of a WebSocket."""
 
     def __init__(self, socket: web.WebSocketResponse) -> None:
@@ -49,7 +49,7 @@ class _Socket:
         await self._socket.send_bytes(data)
 
 
-class _Plain:
+class _RawWire:
     """Frames on the bare connection, taken over from the HTTP server."""
 
     def __init__(self, request: web.Request) -> None:
@@ -65,7 +65,7 @@ class _Plain:
         self._writer = asyncio.StreamWriter(transport, protocol, self._reader, loop)
 
     async def read(self) -> bytes:
-        return await self._reader.read(_READ)
+        return await self._reader.read(_CHUNK_SIZE)
 
     async def write(self, data: bytes) -> None:
         self._writer.write(data)
@@ -85,7 +85,7 @@ class Stream:
         self.number = number
         self.headers = headers
         self._tunnel = tunnel
-        self._arrived: asyncio.Queue[bytes] = asyncio.Queue(_QUEUED)
+        self._arrived: asyncio.Queue[bytes] = asyncio.Queue(_MAX_QUEUED_CHUNKS)
         self._closed = False
 
     @property
@@ -105,8 +105,8 @@ class Stream:
 
     async def write(self, data: bytes) -> None:
         """Send bytes."""
-        for start in range(0, len(data), _READ):
-            await self._tunnel.send(spdy.data(self.number, data[start : start + _READ]))
+        for start in range(0, len(data), _CHUNK_SIZE):
+            await self._tunnel.send(spdy.data(self.number, data[start : start + _CHUNK_SIZE]))
 
     async def close(self) -> None:
         """Send EOF."""
@@ -132,11 +132,11 @@ class Tunnel:
             await self._wire.write(data)
 
     async def follow(self) -> None:
-        """Read frames till the client leaves."""
+        """Handle incoming frames until the client disconnects, then signal EOF to every stream."""
         try:
             while data := await self._wire.read():
                 for frame in self._codec.feed(data):
-                    await self._take(frame)
+                    await self._handle_frame(frame)
         except ConnectionError:
             return
         finally:
@@ -146,7 +146,8 @@ class Tunnel:
                 with contextlib.suppress(asyncio.QueueFull):
                     stream._arrived.put_nowait(b"")
 
-    async def _take(self, frame: spdy.Frame) -> None:
+    async def _handle_frame(self, frame: spdy.Frame) -> None:
+        """Handle one SPDY frame: accept a new stream, deliver data, answer a ping, or end a stream."""
         stream = self._streams.get(frame.stream)
         if frame.kind == spdy.SYN_STREAM:
             stream = self._streams[frame.stream] = Stream(self, frame.stream, frame.headers)
@@ -156,12 +157,11 @@ class Tunnel:
             await stream.put(frame.data)
         elif frame.kind == spdy.PING:
             await self.send(spdy.control(spdy.PING, frame.data))
-        ends = frame.kind == spdy.RST_STREAM or (
-            frame.flags & spdy.FIN and frame.kind in {spdy.DATA, spdy.SYN_STREAM}
-        )
-        if ends and stream:
+        is_reset = frame.kind == spdy.RST_STREAM
+        is_last = frame.flags & spdy.FIN and frame.kind in {spdy.DATA, spdy.SYN_STREAM}
+        if stream and (is_reset or is_last):
             await stream.put(b"")
-            if frame.kind == spdy.RST_STREAM:
+            if is_reset:
                 self._streams.pop(frame.stream, None)
 
 
@@ -170,7 +170,7 @@ Serve = Callable[[Tunnel], Awaitable[None]]
 
 async def plain(request: web.Request, protocol: str, serve: Serve) -> web.Response:
     """Upgrade the connection to SPDY and serve it until it closes."""
-    wire = _Plain(request)
+    wire = _RawWire(request)
     audit: AuditRecord = request["audit"]
     audit.code = 101
     head = (
@@ -186,17 +186,18 @@ async def plain(request: web.Request, protocol: str, serve: Serve) -> web.Respon
 
 
 async def inside_websocket(request: web.Request, protocol: str, serve: Serve) -> web.StreamResponse:
-    """As `plain`, with the frames in a WebSocket's messages."""
+    """Upgrade the connection to a WebSocket, and serve SPDY inside its messages until it closes."""
     socket = web.WebSocketResponse(
         protocols=(protocol,), compress=False, max_msg_size=0, timeout=_CLOSE_TIMEOUT
     )
     await socket.prepare(request)
-    await _run(Tunnel(_Socket(socket)), serve)
+    await _run(Tunnel(_WebSocketWire(socket)), serve)
     await socket.close()
     return socket
 
 
 async def _run(tunnel: Tunnel, serve: Serve) -> None:
+    """Run `serve` while frames are read in the background, then give the client time to disconnect."""
     following = asyncio.get_running_loop().create_task(tunnel.follow())
     try:
         await serve(tunnel)

@@ -12,7 +12,7 @@ from hasteward_lab.waiting import ended, ready
 if TYPE_CHECKING:
     import subprocess
 
-_READ = 256 << 10
+_READ_SIZE = 256 << 10
 #: Total buffer size in bytes.
 _BUFFER_SIZE = 4 << 20
 #: Seconds for which output is still forwarded after the process has exited.
@@ -28,21 +28,27 @@ class Underway:
 
     def __init__(self, process: subprocess.Popen[bytes], pipe: IO[bytes]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._pieces: deque[bytes] = deque()
+        self._chunks: deque[bytes] = deque()
         self._size = 0
         self._changed = asyncio.Event()
-        self._over: float | None = None
-        self._tasks = [self._loop.create_task(work) for work in (self._fill(pipe), self._bury(process))]
+        self._exited_at: float | None = None
+        self._tasks = [
+            self._loop.create_task(work) for work in (self._fill(pipe), self._record_exit_time(process))
+        ]
 
     async def take(self) -> bytes:
-        """The next chunk; empty at EOF or when the rest is dropped."""
-        late = self._over is not None and self._loop.time() > self._over + _DRAIN_SECONDS
-        while not self._pieces:
+        """Return the next chunk of output; empty at EOF.
+
+        If much is still buffered a second after the process exited, EOF comes early: a real server also loses
+        the output that a slow client has not read.
+        """
+        late = self._exited_at is not None and self._loop.time() > self._exited_at + _DRAIN_SECONDS
+        while not self._chunks:
             self._changed.clear()
             await self._changed.wait()
-        if late and self._size > _READ:
+        if late and self._size > _READ_SIZE:
             return b""
-        data = self._pieces.popleft()
+        data = self._chunks.popleft()
         self._size -= len(data)
         self._changed.set()
         return data
@@ -54,22 +60,24 @@ class Underway:
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _fill(self, pipe: IO[bytes]) -> None:
+        """Read the pipe into the buffer, pausing while the buffer is full. An empty chunk marks EOF."""
         descriptor = pipe.fileno()
         os.set_blocking(descriptor, False)
-        data = b"?"
-        while data:
+        while True:
             while self._size > _BUFFER_SIZE:
                 self._changed.clear()
                 await self._changed.wait()
             try:
-                data = os.read(descriptor, _READ)
+                data = os.read(descriptor, _READ_SIZE)
             except BlockingIOError:
                 await ready(descriptor, write=False)
                 continue
-            self._pieces.append(data)
+            self._chunks.append(data)
             self._size += len(data)
             self._changed.set()
+            if not data:
+                return
 
-    async def _bury(self, process: subprocess.Popen[bytes]) -> None:
+    async def _record_exit_time(self, process: subprocess.Popen[bytes]) -> None:
         await ended(process)
-        self._over = self._loop.time()
+        self._exited_at = self._loop.time()

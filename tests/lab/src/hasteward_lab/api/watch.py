@@ -32,26 +32,26 @@ async def watch(request: web.Request, target: Target, context: ApiContext, call:
     since = query.get("resourceVersion", "")
     initial = query.get("sendInitialEvents") in _YES
     if initial and query.get("resourceVersionMatch") != "NotOlderThan":
-        told = "Forbidden: sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"
+        message = "Forbidden: sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"
         raise invalid(
-            "ListOptions", "meta.k8s.io", "", [cause("resourceVersionMatch", told, "FieldValueForbidden")]
+            "ListOptions", "meta.k8s.io", "", [cause("resourceVersionMatch", message, "FieldValueForbidden")]
         )
-    begin = initial or since in {"", "0"}
+    starts_now = initial or since in {"", "0"}
     current = context.store.version
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
     try:
-        past, queue = context.store.subscribe(current if begin else int(since))
+        past, queue = context.store.subscribe(current if starts_now else int(since))
     except ValueError:
         raise ApiError(400, f"invalid resource version {since!r}") from None
     except ApiError as error:
         # A real server accepts the watch and sends the error as an event, which clients expect.
         await response.prepare(request)
-        await response.write(_line("ERROR", error.body()))
+        await response.write(_event_line("ERROR", error.body()))
         return response
     stream = _Stream(request, response, target, context, call)
     try:
         await response.prepare(request)
-        if begin and query.get("sendInitialEvents", "true") in _YES:
+        if starts_now and query.get("sendInitialEvents", "true") in _YES:
             await stream.begin(current, mark=initial)
         async with asyncio.timeout(float(query.get("timeoutSeconds") or 3600)):
             await stream.follow(past, queue)
@@ -86,11 +86,11 @@ class _Stream:
         self._call = call
         self._stored = events.stored(target.resource)
         self._select = both(query.get("labelSelector", ""), query.get("fieldSelector", ""), target.resource)
-        self._bookmarks = query.get("allowWatchBookmarks") in _YES
-        self._table = table.wanted(request.headers.get("Accept", ""))
+        self._wants_bookmarks = query.get("allowWatchBookmarks") in _YES
+        self._wants_table = table.wanted(request.headers.get("Accept", ""))
         self._include = query.get("includeObject", "")
         self._wake = asyncio.Event()
-        self._sent = 0
+        self._events_sent = 0
         self._silent_until = 0.0
         self._fault: Fault | None = context.faults.take(call, *WATCH_KINDS)
         context.faults.tell(self.struck_by)
@@ -98,32 +98,33 @@ class _Stream:
     def struck_by(self, fault: Fault) -> None:
         """Apply a fault that is added while the watch is open."""
         if fault.kind in WATCH_KINDS and fault.nth == 0 and fault.matches(self._call):
-            self._fault, self._sent = fault, 0
+            self._fault, self._events_sent = fault, 0
             self._wake.set()
 
     async def begin(self, version: int, *, mark: bool) -> None:
-        """Send the existing objects as ADDED events."""
+        """Send the existing objects as ADDED events; with `mark`, end them with a bookmark."""
         target = self._target
         for item in self._context.store.listing(self._stored, target.namespace or None):
-            if self._visible(item):
+            if self._matches(item):
                 await self._write("ADDED", item)
         if mark:
-            await self._bookmark(version, {"k8s.io/initial-events-end": "true"})
+            await self._send_bookmark(version, {"k8s.io/initial-events-end": "true"})
 
     async def follow(self, past: list[Event], queue: asyncio.Queue[Event]) -> None:
         """Send the past events, then new ones as they occur."""
         for event in past:
             await self._send(event)
         while True:
-            await self._strike()
-            found = await self._next(queue)
-            if found is not None:
-                await self._send(found)
-            elif self._bookmarks and not self._wake.is_set():
-                await self._bookmark(self._context.store.version)
+            await self._inject_fault_if_due()
+            new_event = await self._next_event(queue)
+            if new_event is not None:
+                await self._send(new_event)
+            elif self._wants_bookmarks and not self._wake.is_set():
+                await self._send_bookmark(self._context.store.version)
             self._wake.clear()
 
-    async def _next(self, queue: asyncio.Queue[Event]) -> Event | None:
+    async def _next_event(self, queue: asyncio.Queue[Event]) -> Event | None:
+        """Wait for the next change; return None if a bookmark is due or a new fault interrupts the wait."""
         getting = asyncio.ensure_future(queue.get())
         waking = asyncio.ensure_future(self._wake.wait())
         try:
@@ -135,9 +136,10 @@ class _Stream:
             for task in (getting, waking):
                 task.cancel()
 
-    async def _strike(self) -> None:
+    async def _inject_fault_if_due(self) -> None:
+        """Drop or silence the watch if it has a fault and has sent `fault.after` events."""
         fault = self._fault
-        if fault is None or self._sent < fault.after:
+        if fault is None or self._events_sent < fault.after:
             return
         if fault.kind == "watch-drop":
             await asyncio.sleep(fault.seconds)
@@ -148,10 +150,11 @@ class _Stream:
         self._fault = None
 
     async def stay_silent(self) -> None:
-        """Wait out a black hole, which also swallows the end of the watch."""
+        """Sleep until an injected silence is over, so that the client does not even see the watch end."""
         await asyncio.sleep(max(0.0, self._silent_until - asyncio.get_running_loop().time()))
 
-    def _visible(self, item: Object | None) -> bool:
+    def _matches(self, item: Object | None) -> bool:
+        """Return whether an object matches the name, namespace and selectors of this watch."""
         if item is None:
             return False
         meta = item["metadata"]
@@ -161,38 +164,42 @@ class _Stream:
         return self._target.namespace in {"", meta.get("namespace", "")} and self._select(shown)
 
     async def _send(self, event: Event) -> None:
+        """Send a change as a watch event. An object that starts or stops matching is ADDED or DELETED."""
         if event.resource != self._stored:
             return
-        before, after = self._visible(event.before), self._visible(event.after)
-        if after and event.after is not None:
-            await self._write("MODIFIED" if before else "ADDED", event.after)
-        elif before and event.before is not None:
-            gone = event.after or event.before
+        matched_before, matches_now = self._matches(event.before), self._matches(event.after)
+        if matches_now and event.after is not None:
+            await self._write("MODIFIED" if matched_before else "ADDED", event.after)
+        elif matched_before and event.before is not None:
             # DELETED carries the object's last state with the resourceVersion of this event.
-            told = {**event.before, "metadata": {**event.before["metadata"]}} if event.after else gone
-            told["metadata"]["resourceVersion"] = str(event.version)
-            await self._write("DELETED", told)
+            last_state = event.before
+            if event.after:
+                last_state = {**last_state, "metadata": {**last_state["metadata"]}}
+            last_state["metadata"]["resourceVersion"] = str(event.version)
+            await self._write("DELETED", last_state)
 
     async def _write(self, kind: str, item: Object) -> None:
-        await self._strike()
+        """Write one watch event in the requested format. Only the first table has column definitions."""
+        await self._inject_fault_if_due()
         shown = events.shown(self._target.resource, item)
-        if self._table:
+        if self._wants_table:
             meta = {"resourceVersion": item["metadata"]["resourceVersion"]}
             defined = self._context.catalog.version_of(self._target.resource)
             shown = table.render(self._target.resource, [shown], meta, self._include, defined)
-            if self._sent:
+            if self._events_sent:
                 shown["columnDefinitions"] = None
-        self._sent += 1
-        await self._response.write(_line(kind, shown))
+        self._events_sent += 1
+        await self._response.write(_event_line(kind, shown))
 
-    async def _bookmark(self, version: int, annotations: dict[str, str] | None = None) -> None:
+    async def _send_bookmark(self, version: int, annotations: dict[str, str] | None = None) -> None:
+        """Send a BOOKMARK event, which gives the client a resourceVersion to resume from."""
         resource = self._target.resource
         meta: Object = {"resourceVersion": str(version), "creationTimestamp": None}
         if annotations:
             meta["annotations"] = annotations
         item = {"kind": resource.kind, "apiVersion": resource.api_version, "metadata": meta}
-        await self._response.write(_line("BOOKMARK", item))
+        await self._response.write(_event_line("BOOKMARK", item))
 
 
-def _line(kind: str, item: Object) -> bytes:
+def _event_line(kind: str, item: Object) -> bytes:
     return json.dumps({"type": kind, "object": item}, separators=(",", ":")).encode() + b"\n"

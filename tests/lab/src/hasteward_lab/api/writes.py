@@ -28,7 +28,7 @@ MERGE_PATCH = "application/merge-patch+json"
 STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 APPLY_CBOR = "application/apply-patch+cbor"
-_TYPES = (JSON_PATCH, MERGE_PATCH, APPLY_PATCH, STRATEGIC_PATCH)
+_PATCH_TYPES = (JSON_PATCH, MERGE_PATCH, APPLY_PATCH, STRATEGIC_PATCH)
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ class Write:
         agent = request.headers.get("User-Agent", "unknown").split("/", 1)[0]
         manager = request.query.get("fieldManager") or agent
         strict = request.query.get("fieldValidation") == "Strict"
-        return cls(target, context, manager, "All" in dry, strict)
+        return cls(target, context, manager, dry="All" in dry, strict=strict)
 
     @property
     def shapes(self) -> Shapes:
@@ -61,10 +61,10 @@ class Write:
         return Shapes(structural.schema_of(version), custom=True)
 
     def owner(self, operation: str = managed.UPDATE) -> Owner:
-        """The field manager of this request."""
+        """Return the field manager of this request."""
         target = self.target
-        below = target.subresource if target.subresource in {"status", "scale"} else ""
-        return Owner(self.manager, operation, target.resource.api_version, below)
+        subresource = target.subresource if target.subresource in {"status", "scale"} else ""
+        return Owner(self.manager, operation, target.resource.api_version, subresource)
 
     def placed(self, item: Object) -> Object:
         """Give the object the request's kind, namespace and name; 400 if it has different ones."""
@@ -91,49 +91,54 @@ class Write:
         return item
 
     def create(self, item: Object) -> Object:
-        """Add an object."""
+        """Admit and store a new object, recording its field manager unless an apply has already done so."""
         resource, store = self.target.resource, self.context.store
-        item = self._admitted(self.placed(item), None)
+        item = self._admit(self.placed(item), None)
         self._check_namespace()
         managed_given = item["metadata"].get("managedFields")
         if not managed_given or managed_given[0].get("operation") != managed.APPLY:
             item["metadata"].pop("managedFields", None)
-            shown = {key: value for key, value in item.items() if key != "status"}
-            managed.updated(None, shown, self.owner(), self.shapes)
+            # The copy shares its metadata with `item`, which so receives the managedFields.
+            managed.updated(None, _without(item, "status"), self.owner(), self.shapes)
         return store.create(events.stored(resource), events.taken(resource, item), dry=self.dry)
 
     def update(self, old: Object, item: Object, *, owned: bool = False) -> Object:
         """Replace an object; `owned` means that its managedFields are already up to date."""
         resource, store = self.target.resource, self.context.store
-        status = self.target.subresource == "status"
+        is_status_write = self.target.subresource == "status"
         item = self.placed(item)
-        if status:
+        if is_status_write:
             item = {**copy.deepcopy(old), "status": item.get("status", {}), "metadata": item["metadata"]}
-        item = self._admitted(item, old)
+        item = self._admit(item, old)
         if not owned:
-            if resource.has_status and not status:
+            if resource.has_status and not is_status_write:
                 item = {**item, "status": old["status"]} if "status" in old else _without(item, "status")
-            if status:
+            if is_status_write:
                 # A status write ignores all metadata but the resourceVersion.
                 version = item["metadata"].get("resourceVersion")
-                meta = copy.deepcopy(old["metadata"])
-                item["metadata"] = {**meta, **({"resourceVersion": version} if version else {})}
-                if not version:
+                item["metadata"] = copy.deepcopy(old["metadata"])
+                if version:
+                    item["metadata"]["resourceVersion"] = version
+                else:
                     del item["metadata"]["resourceVersion"]
             managed.updated(old, item, self.owner(), self.shapes)
         return store.update(
-            events.stored(resource), events.taken(resource, item), status=status, dry=self.dry
+            events.stored(resource), events.taken(resource, item), status=is_status_write, dry=self.dry
         )
 
-    def _admitted(self, item: Object, old: Object | None) -> Object:
+    def _admit(self, item: Object, old: Object | None) -> Object:
+        """Run defaulting, validation and the webhook, and return the object to store.
+
+        `old` is None for a new object. A custom resource is checked against the schema of its CRD.
+        """
         resource = self.target.resource
-        version = self.context.catalog.version_of(resource)
-        if version is not None:
-            item = structural.admit(resource, version, item, strict=self.strict)
+        crd_version = self.context.catalog.version_of(resource)
+        if crd_version is not None:
+            item = structural.admit(resource, crd_version, item, strict=self.strict)
         webhook = self.context.webhooks.get(resource)
         if webhook is not None and not self.target.subresource:
             webhook(item, old)
-        if version is not None:
+        if crd_version is not None:
             return item
         item = admission.defaulted(resource, item)
         admission.check(resource, item, old)
@@ -142,17 +147,18 @@ class Write:
         return install.admit(item, old) if resource == DEFINITIONS else item
 
     def _check_namespace(self) -> None:
+        """Reject a new object if its namespace does not exist (404) or is terminating (403)."""
         target = self.target
         if not target.resource.namespaced:
             return
-        found = self.context.store.find(NAMESPACES, "", target.namespace)
-        if found is None:
+        namespace = self.context.store.find(NAMESPACES, "", target.namespace)
+        if namespace is None:
             raise ApiError(
                 404,
                 f'namespaces "{target.namespace}" not found',
                 details={"name": target.namespace, "kind": "namespaces"},
             )
-        if "deletionTimestamp" in found["metadata"]:
+        if "deletionTimestamp" in namespace["metadata"]:
             text = "because it is being terminated"
             raise ApiError(
                 403,
@@ -167,19 +173,21 @@ def _without(item: Object, key: str) -> Object:
 
 
 async def patch(request: web.Request, write: Write) -> tuple[Object, int]:
-    """Answer a patch request: the object, and 201 when an apply made it."""
+    """Apply a patch request; return the object and the HTTP status, 201 if an apply created the object."""
     kind = request.content_type
-    if kind not in _TYPES or (kind == STRATEGIC_PATCH and _is_custom(write)):
+    if kind not in _PATCH_TYPES or (kind == STRATEGIC_PATCH and _is_custom_resource(write)):
         raise ApiError(
             415,
             "the body of the request was in an unknown format - accepted media types include: "
-            + ", ".join(name for name in _TYPES if name != STRATEGIC_PATCH or not _is_custom(write)),
+            + ", ".join(
+                name for name in _PATCH_TYPES if name != STRATEGIC_PATCH or not _is_custom_resource(write)
+            ),
         )
     target, store = write.target, write.context.store
     data = await request.read()
     stored = events.stored(target.resource)
     if kind == APPLY_PATCH:
-        return _apply(request, write, data)
+        return _server_side_apply(request, write, data)
     old = events.shown(target.resource, store.get(stored, target.namespace, target.name))
     try:
         body = json.loads(data)
@@ -197,11 +205,12 @@ async def patch(request: web.Request, write: Write) -> tuple[Object, int]:
     return write.update(old, new), 200
 
 
-def _is_custom(write: Write) -> bool:
+def _is_custom_resource(write: Write) -> bool:
     return write.context.catalog.version_of(write.target.resource) is not None
 
 
-def _apply(request: web.Request, write: Write, data: bytes) -> tuple[Object, int]:
+def _server_side_apply(request: web.Request, write: Write, data: bytes) -> tuple[Object, int]:
+    """Handle a server-side apply; return the object and the HTTP status, 201 if it was created."""
     target, store = write.target, write.context.store
     if not request.query.get("fieldManager"):
         raise ApiError(
@@ -229,21 +238,22 @@ def _apply(request: web.Request, write: Write, data: bytes) -> tuple[Object, int
     if wanted.get("metadata", {}).get("managedFields"):
         raise ApiError(400, "metadata.managedFields must be nil")
     wanted = write.placed(wanted)
-    given = wanted["metadata"].pop("resourceVersion", None)
+    sent_version = wanted["metadata"].pop("resourceVersion", None)
     old = store.find(target.resource, target.namespace, target.name)
     owner = write.owner(managed.APPLY)
     force = request.query.get("force") in {"1", "true"}
     if old is None:
         if target.subresource:
+            # An apply to a subresource cannot create the object: this raises 404.
             store.get(target.resource, target.namespace, target.name)
         fresh = apply.apply({"metadata": {}}, wanted, owner, write.shapes, force=force)
         return write.create(fresh), 201
     new = apply.apply(old, wanted, owner, write.shapes, force=force)
-    if given:
-        new["metadata"]["resourceVersion"] = given
+    if sent_version:
+        new["metadata"]["resourceVersion"] = sent_version
     return write.update(old, new, owned=True), 200
 
 
 async def incoming(request: web.Request) -> Object:
-    """The object in the body of a create or update."""
+    """Return the object in the body of a create or update request."""
     return await bodies.read(request)

@@ -18,7 +18,7 @@ from hasteward_lab.api.store import Store
 
 Object = dict[str, Any]
 
-_PREFIX = "system:serviceaccount:"
+_ACCOUNT_PREFIX = "system:serviceaccount:"
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 
 
@@ -41,15 +41,15 @@ ANONYMOUS = User("system:anonymous")
 
 
 def service_account(namespace: str, name: str) -> User:
-    """The user of a service account."""
+    """Return the user that a service account authenticates as."""
     groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
-    return User(f"{_PREFIX}{namespace}:{name}", groups)
+    return User(f"{_ACCOUNT_PREFIX}{namespace}:{name}", groups)
 
 
 def named(user: str, groups: tuple[str, ...] = ()) -> User:
     """Build a user from its name; a service account gets its implicit groups."""
-    if user.startswith(_PREFIX) and not groups:
-        return service_account(*user.removeprefix(_PREFIX).split(":", 1))
+    if user.startswith(_ACCOUNT_PREFIX) and not groups:
+        return service_account(*user.removeprefix(_ACCOUNT_PREFIX).split(":", 1))
     return User(user, groups)
 
 
@@ -65,18 +65,21 @@ class Authenticator:
         """Authenticate by token, then by client certificate; 401 for an unknown token."""
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme:
-            found = self.by_token(token.strip()) if scheme.lower() == "bearer" else None
-            if found is None:
+            user = self.by_token(token.strip()) if scheme.lower() == "bearer" else None
+            if user is None:
                 raise ApiError(401, "Unauthorized")
-            return found
+            return user
         certificate = request.get_extra_info("peercert")
-        return _of_certificate(certificate) if certificate else ANONYMOUS
+        return _user_of_certificate(certificate) if certificate else ANONYMOUS
 
     def by_token(self, token: str) -> User | None:
-        """The user of a token: static, issued by TokenRequest, or kept in a Secret."""
+        """Return the user of a token, or None if the token is invalid.
+
+        A token is static, issued by TokenRequest, or kept in a Secret.
+        """
         if token in self._tokens:
             return self._tokens[token]
-        return self._issued(token) or self._of_secret(token)
+        return self._user_of_issued_token(token) or self._user_of_secret_token(token)
 
     def issue(self, namespace: str, name: str, seconds: int, audiences: list[str]) -> tuple[str, int]:
         """Issue a service account token; returns it with its expiry time."""
@@ -90,61 +93,67 @@ class Authenticator:
             "iss": ISSUER,
             "kubernetes.io": {"namespace": namespace, "serviceaccount": reference},
             "nbf": now,
-            "sub": f"{_PREFIX}{namespace}:{name}",
+            "sub": f"{_ACCOUNT_PREFIX}{namespace}:{name}",
         }
         # Clients that parse a token insist on RS256 in its header. Only this server verifies the signature,
         # so the actual algorithm can differ.
-        head = _encode(json.dumps({"alg": "RS256"}).encode()) + "." + _encode(json.dumps(claims).encode())
+        head = (
+            _base64url(json.dumps({"alg": "RS256"}).encode()) + "." + _base64url(json.dumps(claims).encode())
+        )
         return f"{head}.{self._sign(head)}", now + seconds
 
     def _sign(self, head: str) -> str:
-        return _encode(hmac.digest(self._key, head.encode(), hashlib.sha256))
+        return _base64url(hmac.digest(self._key, head.encode(), hashlib.sha256))
 
-    def _issued(self, token: str) -> User | None:
+    def _user_of_issued_token(self, token: str) -> User | None:
+        """Return the user of a JWT from `issue`; None if it is forged or expired, or its account is gone."""
         head, _, signature = token.rpartition(".")
         if head.count(".") != 1 or not hmac.compare_digest(self._sign(head), signature):
             return None
         claims = json.loads(base64.urlsafe_b64decode(head.split(".")[1] + "=="))
-        where = claims["kubernetes.io"]
-        account = self._store.find(ACCOUNTS, where["namespace"], where["serviceaccount"]["name"])
+        subject = claims["kubernetes.io"]
+        account = self._store.find(ACCOUNTS, subject["namespace"], subject["serviceaccount"]["name"])
         if claims["exp"] < time.time() or account is None:
             return None
         # Deleting an account invalidates its tokens, even if it is recreated with the same name.
-        if account["metadata"]["uid"] != where["serviceaccount"]["uid"]:
+        if account["metadata"]["uid"] != subject["serviceaccount"]["uid"]:
             return None
-        return service_account(where["namespace"], where["serviceaccount"]["name"])
+        return service_account(subject["namespace"], subject["serviceaccount"]["name"])
 
-    def _of_secret(self, token: str) -> User | None:
-        wanted = base64.b64encode(token.encode()).decode()
+    def _user_of_secret_token(self, token: str) -> User | None:
+        """Return the service account whose token Secret holds this token, or None."""
+        encoded_token = base64.b64encode(token.encode()).decode()
         for secret in self._store.listing(SECRETS):
             if secret.get("type") != "kubernetes.io/service-account-token":
                 continue
-            if secret.get("data", {}).get("token") == wanted:
+            if secret.get("data", {}).get("token") == encoded_token:
                 meta = secret["metadata"]
                 name = meta["annotations"]["kubernetes.io/service-account.name"]
                 return service_account(meta["namespace"], name)
         return None
 
 
-def _encode(data: bytes) -> str:
+def _base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _of_certificate(certificate: Any) -> User:
-    """CN is the user, every O a group."""
-    pairs = [pair for part in certificate["subject"] for pair in part]
-    name = next((value for key, value in pairs if key == "commonName"), "")
-    groups = tuple(value for key, value in pairs if key == "organizationName")
+def _user_of_certificate(certificate: Any) -> User:
+    """Return the user of a client certificate: its common name, with its organizations as groups."""
+    attributes: list[tuple[str, str]] = []
+    for part in certificate["subject"]:
+        attributes.extend(part)
+    name = next((value for key, value in attributes if key == "commonName"), "")
+    groups = tuple(value for key, value in attributes if key == "organizationName")
     return User(name, groups)
 
 
 def audiences(token: str) -> list[str] | None:
-    """The audiences of a token; None if it has no such claim."""
+    """Return the audiences of a JWT without verifying it; None if the token has no such claim."""
     parts = token.split(".")
     if len(parts) != 3:
         return None
     try:
-        found = json.loads(base64.urlsafe_b64decode(parts[1] + "=="))["aud"]
+        claim = json.loads(base64.urlsafe_b64decode(parts[1] + "=="))["aud"]
     except (ValueError, KeyError, TypeError):
         return None
-    return list(found)
+    return list(claim)

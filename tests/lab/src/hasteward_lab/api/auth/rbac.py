@@ -30,7 +30,7 @@ class Attributes:
 
     @property
     def combined(self) -> str:
-        """The resource as rules name it."""
+        """The resource as RBAC rules name it, for example `pods` or `pods/exec`."""
         return f"{self.resource}/{self.subresource}" if self.subresource else self.resource
 
 
@@ -49,32 +49,46 @@ class Authorizer:
         self._store = store
 
     def decide(self, wanted: Attributes) -> Decision:
-        """Authorize a request."""
+        """Authorize a request. The reason names the binding that allows it, or a role that is missing."""
         if MASTERS in wanted.user.groups:
             return Decision(allowed=True)
-        lost: list[str] = []
-        for rule, how in self._rules(wanted.user, wanted.namespace, lost):
+        missing_roles: list[str] = []
+        for rule, source in self._granted_rules(wanted.user, wanted.namespace, missing_roles):
             if covers(rule, wanted):
-                return Decision(allowed=True, reason=f"RBAC: allowed by {how}")
-        return Decision(allowed=False, reason=f"RBAC: {lost[0]}" if lost else "")
+                return Decision(allowed=True, reason=f"RBAC: allowed by {source}")
+        return Decision(allowed=False, reason=f"RBAC: {missing_roles[0]}" if missing_roles else "")
 
     def rules(self, user: User, namespace: str) -> list[Object]:
-        """Every rule that holds for a user in a namespace."""
+        """Return every rule that applies to a user in a namespace."""
         if MASTERS in user.groups:
             return [EVERYTHING, EVERY_PATH]
-        return [rule for rule, _ in self._rules(user, namespace, [])]
+        return [rule for rule, _ in self._granted_rules(user, namespace, [])]
 
-    def _rules(self, user: User, namespace: str, lost: list[str]) -> Iterator[tuple[Object, str]]:
+    def _granted_rules(
+        self, user: User, namespace: str, missing_roles: list[str]
+    ) -> Iterator[tuple[Object, str]]:
+        """Yield each rule granted to the user, cluster-wide or in the namespace, with its source as text.
+
+        A message is appended to `missing_roles` for each bound role that does not exist.
+        """
         for binding in self._store.listing(CLUSTER_ROLE_BINDINGS):
-            yield from self._bound(binding, "", user, lost)
+            yield from self._rules_of_binding(binding, "", user, missing_roles)
         if namespace:
             for binding in self._store.listing(ROLE_BINDINGS, namespace):
-                yield from self._bound(binding, namespace, user, lost)
+                yield from self._rules_of_binding(binding, namespace, user, missing_roles)
 
-    def _bound(
-        self, binding: Object, namespace: str, user: User, lost: list[str]
+    def _rules_of_binding(
+        self, binding: Object, namespace: str, user: User, missing_roles: list[str]
     ) -> Iterator[tuple[Object, str]]:
-        subject = next((s for s in binding.get("subjects") or [] if _is(s, user, namespace)), None)
+        """Yield each rule that a binding grants to the user, with a description of the binding.
+
+        `namespace` is "" for a ClusterRoleBinding. If the bound role does not exist, a message is appended to
+        `missing_roles`.
+        """
+        subjects = binding.get("subjects") or []
+        subject = next(
+            (candidate for candidate in subjects if _subject_matches(candidate, user, namespace)), None
+        )
         if subject is None:
             return
         reference = binding["roleRef"]
@@ -83,60 +97,65 @@ class Authorizer:
         role = self._store.find(resource, "" if cluster_wide else namespace, reference["name"])
         if role is None:
             plural = f"{reference['kind'].lower()}.rbac.authorization.k8s.io"
-            lost.append(f'{plural} "{reference["name"]}" not found')
+            missing_roles.append(f'{plural} "{reference["name"]}" not found')
             return
         name = binding["metadata"]["name"]
-        where = f'RoleBinding "{name}/{namespace}"' if namespace else f'ClusterRoleBinding "{name}"'
-        to = f'{subject["kind"]} "{_told(subject, namespace)}"'
+        binding_text = f'RoleBinding "{name}/{namespace}"' if namespace else f'ClusterRoleBinding "{name}"'
+        subject_text = f'{subject["kind"]} "{_subject_name(subject, namespace)}"'
         for rule in role.get("rules") or []:
-            yield rule, f'{where} of {reference["kind"]} "{reference["name"]}" to {to}'
+            yield rule, f'{binding_text} of {reference["kind"]} "{reference["name"]}" to {subject_text}'
 
 
 EVERYTHING: Object = {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}
 EVERY_PATH: Object = {"nonResourceURLs": ["*"], "verbs": ["*"]}
 
 
-def _told(subject: Object, namespace: str) -> str:
+def _subject_name(subject: Object, namespace: str) -> str:
+    """Format a subject's name for an RBAC message; a service account is `NAME/NAMESPACE`."""
     if subject["kind"] != "ServiceAccount":
         return str(subject["name"])
     return f"{subject['name']}/{subject.get('namespace') or namespace}"
 
 
-def _is(subject: Object, user: User, namespace: str) -> bool:
+def _subject_matches(subject: Object, user: User, namespace: str) -> bool:
+    """Return whether a binding's subject is the user or one of its groups. `namespace` is the binding's."""
     kind, name = subject.get("kind"), subject.get("name", "")
     if kind == "User":
         return bool(user.name == name)
     if kind == "Group":
         return name in user.all_groups
-    where = subject.get("namespace") or namespace
-    return kind == "ServiceAccount" and bool(where) and user.name == f"system:serviceaccount:{where}:{name}"
+    account_namespace = subject.get("namespace") or namespace
+    if kind != "ServiceAccount" or not account_namespace:
+        return False
+    return user.name == f"system:serviceaccount:{account_namespace}:{name}"
 
 
 def covers(rule: Object, wanted: Attributes) -> bool:
-    """Whether a rule allows the request."""
-    if not _any(rule.get("verbs"), wanted.verb):
+    """Return whether an RBAC rule allows the request."""
+    if not _includes(rule.get("verbs"), wanted.verb):
         return False
     if wanted.path:
-        return any(_path(pattern, wanted.path) for pattern in rule.get("nonResourceURLs") or [])
+        return any(_path_matches(pattern, wanted.path) for pattern in rule.get("nonResourceURLs") or [])
     names = rule.get("resourceNames") or []
     return (
-        _any(rule.get("apiGroups"), wanted.group)
-        and any(_resource(row, wanted) for row in rule.get("resources") or [])
+        _includes(rule.get("apiGroups"), wanted.group)
+        and any(_resource_matches(resource, wanted) for resource in rule.get("resources") or [])
         and (not names or wanted.name in names)
     )
 
 
-def _any(values: list[str] | None, wanted: str) -> bool:
+def _includes(values: list[str] | None, wanted: str) -> bool:
+    """Return whether a list in an RBAC rule contains the value or the wildcard."""
     return "*" in (values or ()) or wanted in (values or ())
 
 
-def _resource(row: str, wanted: Attributes) -> bool:
-    if row in {"*", wanted.combined}:
+def _resource_matches(pattern: str, wanted: Attributes) -> bool:
+    if pattern in {"*", wanted.combined}:
         return True
-    return bool(wanted.subresource) and row == f"*/{wanted.subresource}"
+    return bool(wanted.subresource) and pattern == f"*/{wanted.subresource}"
 
 
-def _path(pattern: str, path: str) -> bool:
+def _path_matches(pattern: str, path: str) -> bool:
     if pattern.endswith("*"):
         return path.startswith(pattern[:-1])
     return pattern == path

@@ -24,24 +24,25 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-_SHORTEST, _USUAL = 600, 3600
+_MIN_TOKEN_SECONDS = 600
+_DEFAULT_TOKEN_SECONDS = 3600
 
 
 def answer(resource: Resource, body: Object, context: ApiContext, user: User) -> Object:
     """Return the review with its status filled in."""
     spec = body.get("spec") or {}
     if resource == ACCESS_REVIEWS:
-        status = _access(spec, context, user)
+        status = _review_access(spec, context, user)
     elif resource in {OTHERS_REVIEWS, LOCAL_REVIEWS}:
-        status = _access(spec, context, named(spec.get("user", ""), tuple(spec.get("groups") or ())))
+        status = _review_access(spec, context, named(spec.get("user", ""), tuple(spec.get("groups") or ())))
     elif resource == RULES_REVIEWS:
         if not spec.get("namespace"):
             raise ApiError(400, "no namespace on request")
-        status = _rules(spec["namespace"], context, user)
+        status = _review_rules(spec["namespace"], context, user)
     elif resource == SELF_REVIEWS:
         status = {"userInfo": {"username": user.name, "groups": list(user.all_groups)}}
     else:
-        status = _token(spec, context)
+        status = _review_token(spec, context)
     kind = {"kind": resource.kind, "apiVersion": resource.api_version}
     return {**kind, "metadata": {"creationTimestamp": None}, "spec": spec, "status": status}
 
@@ -62,24 +63,29 @@ def allows(context: ApiContext, wanted: Attributes) -> tuple[bool, str]:
     return decision.allowed, decision.reason
 
 
-def _access(spec: Object, context: ApiContext, user: User) -> Object:
-    asked, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
-    if (asked is None) is (path is None):
+def _review_access(spec: Object, context: ApiContext, user: User) -> Object:
+    """Return the status of an access review: whether `user` may make the request that `spec` describes."""
+    resource, non_resource = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    if (resource is None) is (non_resource is None):
         raise ApiError(
             422,
             "spec.resourceAttributes: Invalid value: exactly one of nonResourceAttributes or "
             "resourceAttributes must be specified",
         )
-    if path is not None:
-        wanted = Attributes(user, path.get("verb", ""), path=path.get("path", ""))
+    if non_resource is not None:
+        wanted = Attributes(user, non_resource.get("verb", ""), path=non_resource.get("path", ""))
     else:
         keys = ("verb", "group", "resource", "subresource", "namespace", "name")
-        wanted = Attributes(user, **{key: (asked or {}).get(key) or "" for key in keys})
+        wanted = Attributes(user, **{key: (resource or {}).get(key) or "" for key in keys})
     allowed, reason = allows(context, wanted)
-    return {"allowed": allowed, **({"reason": reason} if reason else {})}
+    status: Object = {"allowed": allowed}
+    if reason:
+        status["reason"] = reason
+    return status
 
 
-def _rules(namespace: str, context: ApiContext, user: User) -> Object:
+def _review_rules(namespace: str, context: ApiContext, user: User) -> Object:
+    """Return the status of a SelfSubjectRulesReview: everything that the user may do in the namespace."""
     rules = context.authorizer.rules(user, namespace)
     fields = ("verbs", "apiGroups", "resources", "resourceNames")
     resources = [
@@ -93,38 +99,41 @@ def _rules(namespace: str, context: ApiContext, user: User) -> Object:
     return {"resourceRules": resources, "nonResourceRules": paths, "incomplete": False}
 
 
-def _token(spec: Object, context: ApiContext) -> Object:
+def _review_token(spec: Object, context: ApiContext) -> Object:
+    """Return the status of a TokenReview: the token's user, if it is valid for a requested audience."""
     user = context.authenticator.by_token(spec.get("token", ""))
-    wanted = list(spec.get("audiences") or [ISSUER])
-    meant = audiences(spec.get("token", ""))
-    shared = [each for each in wanted if meant is None or each in meant]
+    requested = list(spec.get("audiences") or [ISSUER])
+    token_audiences = audiences(spec.get("token", ""))
+    shared = [audience for audience in requested if token_audiences is None or audience in token_audiences]
     if user is None or not shared:
         return {"user": {}, "error": "[invalid bearer token, token lookup failed]"}
-    found: Object = {"username": user.name, "groups": list(user.all_groups)}
-    kind, _, name = user.name.rpartition(":")
-    account = context.store.find(ACCOUNTS, kind.rpartition(":")[2], name)
+    user_info: Object = {"username": user.name, "groups": list(user.all_groups)}
+    # A service account's user name is system:serviceaccount:NAMESPACE:NAME.
+    prefix, _, name = user.name.rpartition(":")
+    _, _, namespace = prefix.rpartition(":")
+    account = context.store.find(ACCOUNTS, namespace, name)
     if account is not None:
-        found["uid"] = account["metadata"]["uid"]
-    return {"authenticated": True, "user": found, "audiences": shared}
+        user_info["uid"] = account["metadata"]["uid"]
+    return {"authenticated": True, "user": user_info, "audiences": shared}
 
 
 def token_request(body: Object, context: ApiContext, namespace: str, name: str) -> Object:
-    """Answer `serviceaccounts/token`."""
+    """Issue a token for a service account, and return it as a TokenRequest object."""
     spec = body.get("spec") or {}
-    seconds = int(spec.get("expirationSeconds") or _USUAL)
-    if seconds < _SHORTEST:
+    seconds = int(spec.get("expirationSeconds") or _DEFAULT_TOKEN_SECONDS)
+    if seconds < _MIN_TOKEN_SECONDS:
         raise ApiError(
             422,
             f"spec.expirationSeconds: Invalid value: {seconds}: may not specify a duration less than "
             "10 minutes",
         )
     audiences = list(spec.get("audiences") or [])
-    token, end = context.authenticator.issue(namespace, name, seconds, audiences)
-    ends = dt.datetime.fromtimestamp(end, dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    token, expires_at = context.authenticator.issue(namespace, name, seconds, audiences)
+    expiry_timestamp = dt.datetime.fromtimestamp(expires_at, dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     return {
         "kind": "TokenRequest",
         "apiVersion": "authentication.k8s.io/v1",
         "metadata": {"name": name, "namespace": namespace, "creationTimestamp": None},
         "spec": {**spec, "expirationSeconds": seconds},
-        "status": {"token": token, "expirationTimestamp": ends},
+        "status": {"token": token, "expirationTimestamp": expiry_timestamp},
     }

@@ -12,21 +12,22 @@ Object = dict[str, Any]
 
 
 def admit(item: Object, old: Object | None) -> Object:
-    """Default the names of a definition and reject it if it is invalid."""
+    """Return a CRD with its defaults filled in, or raise 422. An update keeps the status of `old`."""
     spec = item.get("spec") or {}
-    names, causes = spec.setdefault("names", {}), []
-    wanted = f"{names.get('plural')}.{spec.get('group')}"
-    if item["metadata"].get("name") != wanted:
-        told = f'Invalid value: "{item["metadata"].get("name")}": must be spec.names.plural+"."+spec.group'
-        causes.append(cause("metadata.name", told))
+    names = spec.setdefault("names", {})
+    causes = []
+    expected_name = f"{names.get('plural')}.{spec.get('group')}"
+    if item["metadata"].get("name") != expected_name:
+        text = f'Invalid value: "{item["metadata"].get("name")}": must be spec.names.plural+"."+spec.group'
+        causes.append(cause("metadata.name", text))
     versions = spec.get("versions") or []
     if sum(bool(version.get("storage")) for version in versions) != 1:
-        told = "Invalid value: must have exactly one version marked as storage version"
-        causes.append(cause("spec.versions", told))
+        text = "Invalid value: must have exactly one version marked as storage version"
+        causes.append(cause("spec.versions", text))
     for index, version in enumerate(versions):
         if not (version.get("schema") or {}).get("openAPIV3Schema"):
-            where = f"spec.versions[{index}].schema.openAPIV3Schema"
-            causes.append(cause(where, "Required value: schemas are required", "FieldValueRequired"))
+            field = f"spec.versions[{index}].schema.openAPIV3Schema"
+            causes.append(cause(field, "Required value: schemas are required", "FieldValueRequired"))
     if spec.get("scope") not in {"Namespaced", "Cluster"}:
         causes.append(cause("spec.scope", "Required value", "FieldValueRequired"))
     if causes:
@@ -45,13 +46,13 @@ def establish(store: Store, name: str) -> None:
 
     def change(item: Object) -> None:
         spec = item["spec"]
-        rows = (
+        conditions = (
             ("NamesAccepted", "NoConflicts", "no conflicts found"),
             ("Established", "InitialNamesAccepted", "the initial names have been accepted"),
         )
         item["status"] = {
             "acceptedNames": spec["names"],
-            "storedVersions": [row["name"] for row in spec["versions"] if row.get("storage")],
+            "storedVersions": [version["name"] for version in spec["versions"] if version.get("storage")],
             "conditions": [
                 {
                     "type": kind,
@@ -60,37 +61,42 @@ def establish(store: Store, name: str) -> None:
                     "message": message,
                     "lastTransitionTime": now(),
                 }
-                for kind, reason, message in rows
+                for kind, reason, message in conditions
             ],
         }
 
     store.modify(DEFINITIONS, "", name, change)
 
 
-_OPEN = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+_ANY_OBJECT = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 _COUNT = {"type": "integer", "minimum": 1, "default": 1}
-_PHASE = (
+# Printer columns: name, type and JSONPath.
+_CLUSTER_COLUMNS = (
     ("Age", "date", ".metadata.creationTimestamp"),
     ("Instances", "integer", ".status.instances"),
     ("Ready", "integer", ".status.readyInstances"),
     ("Status", "string", ".status.phase"),
     ("Primary", "string", ".status.currentPrimary"),
 )
-_BACKUP = (
+_BACKUP_COLUMNS = (
     ("Age", "date", ".metadata.creationTimestamp"),
     ("Cluster", "string", ".spec.cluster.name"),
     ("Method", "string", ".spec.method"),
     ("Phase", "string", ".status.phase"),
     ("Error", "string", ".status.error"),
 )
-_SCHEDULED = (
+_SCHEDULED_BACKUP_COLUMNS = (
     ("Age", "date", ".metadata.creationTimestamp"),
     ("Cluster", "string", ".spec.cluster.name"),
     ("Last Backup", "date", ".status.lastScheduleTime"),
 )
-_COLUMNS = {"Cluster": _PHASE, "Backup": _BACKUP, "ScheduledBackup": _SCHEDULED}
+_COLUMNS = {
+    "Cluster": _CLUSTER_COLUMNS,
+    "Backup": _BACKUP_COLUMNS,
+    "ScheduledBackup": _SCHEDULED_BACKUP_COLUMNS,
+}
 _CLUSTER_SPEC: Object = {
-    **_OPEN,
+    **_ANY_OBJECT,
     "required": ["instances"],
     "description": "Specification of the desired behavior of the cluster.",
     "properties": {
@@ -106,24 +112,24 @@ _CLUSTER_SPEC: Object = {
         },
         "stopDelay": {"type": "integer", "default": 1800},
         "switchoverDelay": {"type": "integer", "default": 3600},
-        "storage": {**_OPEN, "description": "Configuration of the storage of the instances"},
+        "storage": {**_ANY_OBJECT, "description": "Configuration of the storage of the instances"},
     },
 }
 
 
 def definition(resource: Resource) -> Object:
     """Build the definition of a CloudNativePG resource; fields that the lab does not model are left open."""
-    spec = _CLUSTER_SPEC if resource.kind == "Cluster" else {**_OPEN, "description": "Specification."}
+    spec = _CLUSTER_SPEC if resource.kind == "Cluster" else {**_ANY_OBJECT, "description": "Specification."}
     properties: Object = {
         "apiVersion": {"type": "string"},
         "kind": {"type": "string"},
         "metadata": {"type": "object"},
         "spec": spec,
-        "status": {**_OPEN, "description": "Most recently observed status."},
+        "status": {**_ANY_OBJECT, "description": "Most recently observed status."},
     }
-    below: Object = {"status": {}}
+    subresources: Object = {"status": {}}
     if "scale" in resource.subresources:
-        below["scale"] = {
+        subresources["scale"] = {
             "specReplicasPath": ".spec.instances",
             "statusReplicasPath": ".status.instances",
             "labelSelectorPath": ".status.selector",
@@ -133,7 +139,7 @@ def definition(resource: Resource) -> Object:
         "served": True,
         "storage": True,
         "schema": {"openAPIV3Schema": {"type": "object", "required": ["spec"], "properties": properties}},
-        "subresources": below,
+        "subresources": subresources,
     }
     if resource.kind in _COLUMNS:
         version["additionalPrinterColumns"] = [
@@ -158,7 +164,7 @@ def definition(resource: Resource) -> Object:
 
 
 def install_named(store: Store) -> None:
-    """Put the operator's definitions into a fresh store."""
+    """Install CloudNativePG's CRDs into a new store."""
     for resource in NAMED:
-        made = store.create(DEFINITIONS, definition(resource))
-        establish(store, made["metadata"]["name"])
+        crd = store.create(DEFINITIONS, definition(resource))
+        establish(store, crd["metadata"]["name"])

@@ -18,32 +18,35 @@ _RULES = "x-kubernetes-validations"
 
 def broken(value: Any, schema: Object, path: str = "") -> Iterator[Object]:
     """Yield a cause for each rule that the value, or a value nested in it, violates."""
-    for one in schema.get(_RULES, ()):
-        if "oldSelf" not in one["rule"] and (why := _violation(one, value)):
+    for validation in schema.get(_RULES, ()):
+        if "oldSelf" in validation["rule"]:
+            continue
+        message = _violation(validation, value)
+        if message:
             kind = schema.get("type", "object")
-            yield cause(path, f'Invalid value: "{kind}": {why}')
+            yield cause(path, f'Invalid value: "{kind}": {message}')
     if isinstance(value, dict):
-        known, extra = schema.get("properties", {}), schema.get("additionalProperties")
-        for key, below in value.items():
-            inner = known.get(key, extra)
-            if isinstance(inner, dict):
-                yield from broken(below, inner, f"{path}.{key}".lstrip("."))
+        properties, additional = schema.get("properties", {}), schema.get("additionalProperties")
+        for key, child in value.items():
+            child_schema = properties.get(key, additional)
+            if isinstance(child_schema, dict):
+                yield from broken(child, child_schema, f"{path}.{key}".lstrip("."))
     elif isinstance(value, list):
         for index, item in enumerate(value):
             yield from broken(item, schema.get("items") or {}, f"{path}[{index}]")
 
 
-def _violation(one: Object, value: Any) -> str:
+def _violation(validation: Object, value: Any) -> str:
     """Evaluate a rule; returns its failure message, or "" if it passes."""
-    found = _compiled(one["rule"]).eval(data={"self": value})
-    if found.value() is True:
+    result = _compile_cel(validation["rule"]).eval(data={"self": value})
+    if result.value() is True:
         return ""
-    message = str(one.get("message") or f"failed rule: {one['rule']}")
-    return message if found.value() is False else f"{found.value()} evaluating rule: {message}"
+    message = str(validation.get("message") or f"failed rule: {validation['rule']}")
+    return message if result.value() is False else f"{result.value()} evaluating rule: {message}"
 
 
 @lru_cache(maxsize=256)
-def _compiled(rule: str) -> Any:
+def _compile_cel(rule: str) -> Any:
     # Imported late: only objects with CEL rules need it.
     from cel_expr_python import cel
 

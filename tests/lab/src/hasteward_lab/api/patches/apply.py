@@ -17,33 +17,48 @@ Object = dict[str, Any]
 
 
 def apply(live: Object, wanted: Object, owner: Owner, shapes: Shapes, *, force: bool) -> Object:
-    """Return the applied object with its managedFields; 409 on a conflict with another manager."""
-    spoken_of = fields.of_object(wanted, shapes)
+    """Apply the configuration `wanted` to the `live` object, and return it with new managedFields.
+
+    Changing a field of another manager raises 409, unless `force` takes the field over. Fields that `owner`
+    applied earlier and now omits are removed, unless another manager also owns them.
+    """
+    applied = fields.of_object(wanted, shapes)
     merged: Object = _merge(managed.bare(live), wanted, shapes, ())
     changed, _ = fields.compare(managed.bare(live), merged, shapes)
-    mine: Fields = frozenset()
+    previously_applied: Fields = frozenset()
     others: list[Entry] = []
-    since = now()
+    applied_at = now()
     for entry in managed.read(live):
         if replace(entry.owner, api_version=owner.api_version) == owner:
-            mine |= entry.held
-            since = entry.time if entry.held == spoken_of and not changed else since
+            previously_applied |= entry.held
+            if entry.held == applied and not changed:
+                applied_at = entry.time
         else:
             others.append(entry)
-    conflicts = [(e.owner, path) for e in others for path in sorted(e.held & changed & spoken_of)]
-    if conflicts and not force:
-        raise _conflict(conflicts)
-    others = [entry.without(changed & spoken_of) if force else entry for entry in others]
+    if force:
+        others = [entry.without(changed & applied) for entry in others]
+    else:
+        _check_conflicts(others, changed & applied)
     held_by_others = frozenset().union(*(entry.held for entry in others))
     # Remove outer paths first: a list item is found by its key, which is one of its own fields.
-    for path in sorted(mine - spoken_of, key=len):
-        if not any(held[: len(path)] == path for held in held_by_others | spoken_of):
+    for path in sorted(previously_applied - applied, key=len):
+        if not any(held[: len(path)] == path for held in held_by_others | applied):
             _remove(merged, path, shapes, ())
-    managed.write(merged, [*others, Entry(owner, spoken_of, since)])
+    managed.write(merged, [*others, Entry(owner, applied, applied_at)])
     return merged
 
 
-def _conflict(conflicts: list[tuple[Owner, Path]]) -> ApiError:
+def _check_conflicts(others: list[Entry], changed: Fields) -> None:
+    """Raise 409 if another field manager owns any of the changed fields."""
+    conflicts: list[tuple[Owner, Path]] = []
+    for entry in others:
+        conflicts += [(entry.owner, path) for path in sorted(entry.held & changed)]
+    if conflicts:
+        raise _conflict_error(conflicts)
+
+
+def _conflict_error(conflicts: list[tuple[Owner, Path]]) -> ApiError:
+    """Build the 409 error of a server-side apply, listing each conflicting field and its manager."""
     causes = [
         {
             "reason": "FieldManagerConflict",
@@ -65,6 +80,10 @@ def _conflict(conflicts: list[tuple[Owner, Path]]) -> ApiError:
 
 
 def _merge(live: Any, wanted: Any, shapes: Shapes, names: Path) -> Any:
+    """Merge an applied value into the live value at the field path `names`.
+
+    Maps, sets and keyed lists are merged; anything else is replaced.
+    """
     if isinstance(wanted, dict) and isinstance(live, dict) and not shapes.atomic_map(names):
         result = dict(live)
         for key, value in wanted.items():
@@ -75,24 +94,28 @@ def _merge(live: Any, wanted: Any, shapes: Shapes, names: Path) -> Any:
         if shape.is_set:
             return [*live, *(item for item in wanted if item not in live)]
         if shape.keys:
-            ours = {fields.item_key(item, shape.keys): item for item in wanted}
-            theirs = {fields.item_key(item, shape.keys): item for item in live}
-            kept = [_merge(item, ours.get(key, {}), shapes, names) for key, item in theirs.items()]
-            return kept + [copy.deepcopy(item) for key, item in ours.items() if key not in theirs]
+            wanted_by_key = {fields.item_key(item, shape.keys): item for item in wanted}
+            live_by_key = {fields.item_key(item, shape.keys): item for item in live}
+            kept = [
+                _merge(item, wanted_by_key.get(key, {}), shapes, names) for key, item in live_by_key.items()
+            ]
+            return kept + [
+                copy.deepcopy(item) for key, item in wanted_by_key.items() if key not in live_by_key
+            ]
     return copy.deepcopy(wanted)
 
 
 def _remove(target: Any, path: Path, shapes: Shapes, names: Path) -> None:
     """Remove a field if it is present; an emptied parent stays."""
     for part in path[:-1]:
-        below = fields.children(target, (), names, shapes) or {}
-        if part not in below:
+        children = fields.children(target, (), names, shapes) or {}
+        if part not in children:
             return
-        target, names = below[part], fields.names_below(names, part)
+        target, names = children[part], fields.names_below(names, part)
     last = path[-1]
     if isinstance(target, dict):
         target.pop(last[2:], None)
     elif isinstance(target, list):
-        below = fields.children(target, (), names, shapes) or {}
-        if last in below:
-            target.remove(below[last])
+        children = fields.children(target, (), names, shapes) or {}
+        if last in children:
+            target.remove(children[last])

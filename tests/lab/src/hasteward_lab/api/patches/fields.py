@@ -8,6 +8,7 @@ from typing import Any
 from hasteward_lab.api.patches.shape import DEFAULTS, Shapes
 
 Object = dict[str, Any]
+#: Each element is `f:NAME` (a field), `k:{KEYS}` (an item of a keyed list) or `v:VALUE` (an item of a set).
 Path = tuple[str, ...]
 Fields = frozenset[Path]
 
@@ -36,7 +37,7 @@ _UNOWNED = {
 
 
 def encode(fields: Fields) -> Object:
-    """Encode a field set as FieldsV1."""
+    """Encode a set of paths as a FieldsV1 tree. The key "." marks a parent that is itself in the set."""
     root: Object = {}
     parents = {path[:length] for path in fields for length in range(1, len(path))}
     for path in sorted(fields):
@@ -49,22 +50,23 @@ def encode(fields: Fields) -> Object:
 
 
 def decode(data: Object, path: Path = ()) -> Fields:
-    """Decode FieldsV1 into a field set."""
-    found: set[Path] = set()
-    for key, below in data.items():
+    """Decode a FieldsV1 tree, such as `{"f:spec": {".": {}, "f:replicas": {}}}`, into a set of paths."""
+    paths: set[Path] = set()
+    for key, subtree in data.items():
         if key == ".":
-            found.add(path)
-        elif below:
-            found |= decode(below, (*path, key))
+            paths.add(path)
+        elif subtree:
+            paths |= decode(subtree, (*path, key))
         else:
-            found.add((*path, key))
-    return frozenset(found)
+            paths.add((*path, key))
+    return frozenset(paths)
 
 
 def item_key(item: Any, keys: tuple[str, ...]) -> str:
-    """The path element of an item in a keyed list."""
-    named = {key: item.get(key, DEFAULTS.get(key)) for key in keys}
-    return "k:" + json.dumps({k: v for k, v in sorted(named.items()) if v is not None}, separators=(",", ":"))
+    """Return the path element of an item in a keyed list, for example `k:{"name":"postgres"}`."""
+    values = {key: item.get(key, DEFAULTS.get(key)) for key in keys}
+    present = {key: value for key, value in sorted(values.items()) if value is not None}
+    return "k:" + json.dumps(present, separators=(",", ":"))
 
 
 def spoken(path: Path) -> str:
@@ -83,9 +85,9 @@ def spoken(path: Path) -> str:
 
 
 def children(value: Any, path: Path, names: Path, shapes: Shapes) -> dict[str, Any] | None:
-    """The separately owned children of a value; None if it is atomic."""
+    """Return the separately owned children of a value by their path element; None if it is atomic."""
     if isinstance(value, dict):
-        return None if shapes.atomic_map(names) else {f"f:{key}": below for key, below in value.items()}
+        return None if shapes.atomic_map(names) else {f"f:{key}": child for key, child in value.items()}
     if isinstance(value, list):
         shape = shapes.of_list(names)
         if shape.is_set:
@@ -96,56 +98,61 @@ def children(value: Any, path: Path, names: Path, shapes: Shapes) -> dict[str, A
 
 
 def names_below(names: Path, part: str) -> Path:
-    """The field names of a path; an item of a list adds none."""
+    """Extend a path of plain field names by the FieldsV1 element `part`; a list item adds no name."""
     return (*names, part[2:]) if part.startswith("f:") else names
 
 
 def of_object(item: Object, shapes: Shapes) -> Fields:
-    """Every field that an applied configuration sets."""
-    found: set[Path] = set()
+    """Return every field that an applied configuration sets: its leaves and its list items."""
+    paths: set[Path] = set()
 
     def walk(value: Any, path: Path, names: Path) -> None:
-        below = children(value, path, names, shapes)
-        if below is None or not below:
-            found.add(path)
+        members = children(value, path, names, shapes)
+        if not members:
+            paths.add(path)
             return
         if path and not path[-1].startswith("f:"):
-            found.add(path)
-        for part, inner in below.items():
-            walk(inner, (*path, part), names_below(names, part))
+            paths.add(path)
+        for part, child in members.items():
+            walk(child, (*path, part), names_below(names, part))
 
     walk(item, (), ())
-    return frozenset(found - _UNOWNED - {()})
+    return frozenset(paths - _UNOWNED - {()})
 
 
 def compare(old: Any, new: Any, shapes: Shapes) -> tuple[Fields, Fields]:
-    """The fields that are new or different, and those that are gone."""
+    """Return the fields that were added or changed between `old` and `new`, and the removed fields."""
     changed: set[Path] = set()
-    gone: set[Path] = set()
+    removed: set[Path] = set()
 
-    def all_of(value: Any, path: Path, names: Path, into: set[Path]) -> None:
-        below = children(value, path, names, shapes)
+    def add_subtree(value: Any, path: Path, names: Path, into: set[Path]) -> None:
+        members = children(value, path, names, shapes)
         into.add(path)
-        for part, inner in (below or {}).items():
-            all_of(inner, (*path, part), names_below(names, part), into)
+        for part, child in (members or {}).items():
+            add_subtree(child, (*path, part), names_below(names, part), into)
 
     def walk(before: Any, after: Any, path: Path, names: Path) -> None:
         if before == after:
             return
-        left, right = children(before, path, names, shapes), children(after, path, names, shapes)
-        if left is None or right is None or isinstance(before, list) is not isinstance(after, list):
-            all_of(after, path, names, changed)
+        old_children = children(before, path, names, shapes)
+        new_children = children(after, path, names, shapes)
+        if (
+            old_children is None
+            or new_children is None
+            or isinstance(before, list) is not isinstance(after, list)
+        ):
+            add_subtree(after, path, names, changed)
             return
-        for part, value in right.items():
-            below = names_below(names, part)
-            if part in left:
-                walk(left[part], value, (*path, part), below)
+        for part, value in new_children.items():
+            child_names = names_below(names, part)
+            if part in old_children:
+                walk(old_children[part], value, (*path, part), child_names)
             else:
-                all_of(value, (*path, part), below, changed)
-        for part, value in left.items():
-            if part not in right:
-                all_of(value, (*path, part), names_below(names, part), gone)
+                add_subtree(value, (*path, part), child_names, changed)
+        for part, value in old_children.items():
+            if part not in new_children:
+                add_subtree(value, (*path, part), names_below(names, part), removed)
 
     walk(old, new, (), ())
-    top = {path for path in changed if len(path) < 2 and path != ()} & {("f:spec",), ("f:status",)}
-    return frozenset(changed - _UNOWNED - top - {()}), frozenset(gone - _UNOWNED - {()})
+    top_level = {("f:spec",), ("f:status",)}
+    return frozenset(changed - _UNOWNED - top_level - {()}), frozenset(removed - _UNOWNED - {()})

@@ -9,19 +9,21 @@ from hasteward_lab.api.errors import ApiError
 
 Object = dict[str, Any]
 
-_MOST = 10_000
+_MAX_OPERATIONS = 10_000
 
 
 def apply(target: Object, patch: Any) -> Object:
     """Apply all operations atomically to a copy."""
     if not isinstance(patch, list):
         raise ApiError(400, "json: cannot unmarshal object into Go value of type jsonpatch.Patch")
-    if len(patch) > _MOST:
-        raise ApiError(413, f"The allowed maximum operations in a JSON patch is {_MOST}, got {len(patch)}")
+    if len(patch) > _MAX_OPERATIONS:
+        raise ApiError(
+            413, f"The allowed maximum operations in a JSON patch is {_MAX_OPERATIONS}, got {len(patch)}"
+        )
     result = copy.deepcopy(target)
     for operation in patch:
         try:
-            _operate(result, operation)
+            _apply_operation(result, operation)
         except (KeyError, IndexError, ValueError, TypeError):
             # The real server does not reveal the reason.
             message = "the server rejected our request due to an error in our request"
@@ -29,39 +31,42 @@ def apply(target: Object, patch: Any) -> Object:
     return result
 
 
-def _operate(document: Object, operation: dict[str, Any]) -> None:
-    verb, path = operation["op"], _pointer(operation["path"])
+def _apply_operation(document: Object, operation: dict[str, Any]) -> None:
+    """Apply one JSON Patch operation in place; a failed test or a missing path raises an exception."""
+    verb, path = operation["op"], _parse_pointer(operation["path"])
     if verb == "test":
-        if _look(document, path) != operation["value"]:
+        if _value_at(document, path) != operation["value"]:
             raise ValueError(f"testing path {operation['path']} value failed")
     elif verb in {"add", "replace"}:
         if verb == "replace":
-            _look(document, path)
-        _put(document, path, copy.deepcopy(operation["value"]), insert=verb == "add")
+            _value_at(document, path)
+        _set_at(document, path, copy.deepcopy(operation["value"]), insert=verb == "add")
     elif verb == "remove":
-        _drop(document, path)
+        _remove_at(document, path)
     elif verb in {"copy", "move"}:
-        source = _pointer(operation["from"])
-        value = copy.deepcopy(_look(document, source))
+        source = _parse_pointer(operation["from"])
+        value = copy.deepcopy(_value_at(document, source))
         if verb == "move":
-            _drop(document, source)
-        _put(document, path, value, insert=True)
+            _remove_at(document, source)
+        _set_at(document, path, value, insert=True)
     else:
         raise ValueError(f"unknown operation {verb!r}")
 
 
-def _pointer(text: str) -> list[str]:
+def _parse_pointer(text: str) -> list[str]:
+    """Split a JSON Pointer into its unescaped parts: `/a~1b/0` becomes `["a/b", "0"]`."""
     return [part.replace("~1", "/").replace("~0", "~") for part in text.split("/")[1:]]
 
 
-def _look(document: Any, path: list[str]) -> Any:
+def _value_at(document: Any, path: list[str]) -> Any:
     for part in path:
         document = document[int(part)] if isinstance(document, list) else document[part]
     return document
 
 
-def _put(document: Any, path: list[str], value: Any, *, insert: bool) -> None:
-    parent, last = _look(document, path[:-1]), path[-1]
+def _set_at(document: Any, path: list[str], value: Any, *, insert: bool) -> None:
+    """Set the value at a path. In a list, `insert` adds an item instead, and "-" means the end."""
+    parent, last = _value_at(document, path[:-1]), path[-1]
     if isinstance(parent, list):
         index = len(parent) if last == "-" else int(last)
         if insert:
@@ -72,6 +77,6 @@ def _put(document: Any, path: list[str], value: Any, *, insert: bool) -> None:
         parent[last] = value
 
 
-def _drop(document: Any, path: list[str]) -> None:
-    parent, last = _look(document, path[:-1]), path[-1]
+def _remove_at(document: Any, path: list[str]) -> None:
+    parent, last = _value_at(document, path[:-1]), path[-1]
     del parent[int(last) if isinstance(parent, list) else last]

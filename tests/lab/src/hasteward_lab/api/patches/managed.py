@@ -42,12 +42,12 @@ class Entry:
     time: str
 
     def without(self, taken: Fields) -> Entry:
-        """The entry without the fields that another manager took over."""
+        """Return the entry without the fields that another manager took over."""
         return replace(self, held=self.held - taken)
 
 
 def read(item: Object) -> list[Entry]:
-    """The entries of an object."""
+    """Parse the managedFields of an object."""
     return [
         Entry(
             Owner(row["manager"], row["operation"], row["apiVersion"], row.get("subresource", "")),
@@ -78,25 +78,29 @@ def write(item: Object, entries: list[Entry]) -> None:
 
 
 def bare(item: Object) -> Object:
-    """The object without its managedFields."""
-    found = copy.copy(item)
-    found["metadata"] = {k: v for k, v in item.get("metadata", {}).items() if k != "managedFields"}
-    return found
+    """Return a shallow copy of the object without its managedFields."""
+    stripped = copy.copy(item)
+    stripped["metadata"] = {k: v for k, v in item.get("metadata", {}).items() if k != "managedFields"}
+    return stripped
 
 
 def updated(old: Object | None, new: Object, owner: Owner, shapes: Shapes) -> None:
-    """Record an Update operation: its manager now owns the changed fields."""
+    """Record an Update in the managedFields of `new`: `owner` takes over the changed fields.
+
+    `old` is None if the object is being created.
+    """
     before = bare(old) if old else {}
-    changed, gone = fields.compare(before, bare(new), shapes)
+    changed, removed = fields.compare(before, bare(new), shapes)
     if owner.subresource == "status":
         changed = frozenset(path for path in changed if path[0] == "f:status")
-    entries, mine = [], Entry(owner, frozenset(), now())
+    other_entries = []
+    own_entry = Entry(owner, frozenset(), now())
     # A client may reset the list with `[{}]`; any other value that it sends is ignored.
-    kept = read(old) if old and new["metadata"].get("managedFields", None) != [{}] else []
-    for entry in kept:
+    old_entries = read(old) if old and new["metadata"].get("managedFields", None) != [{}] else []
+    for entry in old_entries:
         if entry.owner == owner:
-            mine = replace(entry, time=now() if changed or gone else entry.time)
+            own_entry = replace(entry, time=now() if changed or removed else entry.time)
         else:
-            entries.append(entry.without(changed | gone))
-    held = (mine.held | changed) - gone
-    write(new, [*entries, replace(mine, held=held)])
+            other_entries.append(entry.without(changed | removed))
+    held = (own_entry.held | changed) - removed
+    write(new, [*other_entries, replace(own_entry, held=held)])

@@ -10,11 +10,13 @@ from hasteward_lab.api.patches.shape import Shapes
 
 Object = dict[str, Any]
 
-_DELETE_VALUES, _ORDER, _RETAIN = "$deleteFromPrimitiveList/", "$setElementOrder/", "$retainKeys"
+_DELETE_VALUES = "$deleteFromPrimitiveList/"
+_ORDER = "$setElementOrder/"
+_RETAIN = "$retainKeys"
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """RFC 7396: null deletes, objects merge, anything else replaces."""
+    """Apply a merge patch (RFC 7396): null deletes, objects merge, and anything else replaces."""
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
     result = dict(target) if isinstance(target, dict) else {}
@@ -27,9 +29,9 @@ def merge(target: Any, patch: Any) -> Any:
 
 
 def strategic(target: Any, patch: Any, shapes: Shapes, path: tuple[str, ...] = ()) -> Any:
-    """Strategic merge: merges keyed lists by their key and honours `$` directives."""
+    """Apply a strategic merge patch, which merges keyed lists by their key and has `$` directives."""
     if isinstance(patch, list):
-        return _list(target or [], patch, shapes, path)
+        return _merge_list(target or [], patch, shapes, path)
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
     if patch.get("$patch") == "replace":
@@ -44,21 +46,25 @@ def strategic(target: Any, patch: Any, shapes: Shapes, path: tuple[str, ...] = (
             result[name] = (
                 None if value is None else strategic(result.get(name), value, shapes, (*path, name))
             )
-    _directives(result, patch)
+    _apply_list_directives(result, patch)
     return {name: value for name, value in result.items() if value is not None}
 
 
-def _directives(result: Object, patch: Object) -> None:
+def _apply_list_directives(result: Object, patch: Object) -> None:
     """Apply the directives that delete from lists and order them."""
     for name, value in patch.items():
-        base = name.partition("/")[2]
+        field = name.partition("/")[2]
         if name.startswith(_DELETE_VALUES):
-            result[base] = [item for item in result.get(base) or [] if item not in value]
+            result[field] = [item for item in result.get(field) or [] if item not in value]
         elif name.startswith(_ORDER):
-            result[base] = _ordered(result.get(base), value)
+            result[field] = _ordered(result.get(field), value)
 
 
-def _list(target: list[Any], patch: list[Any], shapes: Shapes, path: tuple[str, ...]) -> list[Any]:
+def _merge_list(target: list[Any], patch: list[Any], shapes: Shapes, path: tuple[str, ...]) -> list[Any]:
+    """Apply a strategic merge patch to a list.
+
+    A set gains the new values, a keyed list is patched item by item, and any other list is replaced.
+    """
     shape = shapes.of_list(path)
     if shape.is_set:
         return [*target, *(item for item in patch if item not in target)]

@@ -64,31 +64,31 @@ class Shapes:
         self._custom = custom
 
     def of_list(self, path: tuple[str, ...]) -> ListShape:
-        """The merge strategy of the list at a path of field names (without list items)."""
+        """Return the merge strategy of the list at a path of field names (without list items)."""
         name = path[-1] if path else ""
         if not self._custom or path[:1] == ("metadata",):
             if name == "ports":
-                return (
-                    _CONTAINER_PORTS if "containers" in path or "initContainers" in path else _SERVICE_PORTS
-                )
+                in_container = "containers" in path or "initContainers" in path
+                return _CONTAINER_PORTS if in_container else _SERVICE_PORTS
             return _LISTS.get(name, ATOMIC)
-        found = self._at(path)
-        kind = found.get("x-kubernetes-list-type", "atomic")
+        schema = self._schema_at(path)
+        kind = schema.get("x-kubernetes-list-type", "atomic")
         if kind == "map":
-            return ListShape(tuple(found.get("x-kubernetes-list-map-keys", ())))
+            return ListShape(tuple(schema.get("x-kubernetes-list-map-keys", ())))
         return ListShape(is_set=True) if kind == "set" else ATOMIC
 
     def atomic_map(self, path: tuple[str, ...]) -> bool:
-        """Say whether the map at a path is owned and replaced as a whole."""
+        """Return whether the map at a path is owned and replaced as a whole."""
         if not self._custom:
             return bool(path) and path[-1] in _ATOMIC_MAPS
-        return self._at(path).get("x-kubernetes-map-type") == "atomic"
+        return self._schema_at(path).get("x-kubernetes-map-type") == "atomic"
 
-    def _at(self, path: tuple[str, ...]) -> Object:
+    def _schema_at(self, path: tuple[str, ...]) -> Object:
+        """Return the schema of the field at a path of field names; empty if the CRD does not define it."""
         node = self._schema
         for name in path:
             if "items" in node:
                 node = node["items"]
-            below = node.get("properties", {}).get(name) or node.get("additionalProperties") or {}
-            node = below if isinstance(below, dict) else {}
+            child = node.get("properties", {}).get(name) or node.get("additionalProperties") or {}
+            node = child if isinstance(child, dict) else {}
         return node

@@ -17,7 +17,7 @@ _TYPES = "application/json, application/yaml, application/vnd.kubernetes.protobu
 
 
 def unsupported(resource: str = "") -> ApiError:
-    """415 Unsupported Media Type."""
+    """Build the 415 error for a request body in an unknown format."""
     del resource
     return ApiError(
         415,
@@ -30,16 +30,16 @@ async def read(request: web.Request, *, required: bool = True) -> Object:
     data = await request.read()
     if not data and not required:
         return {}
-    kind = request.content_type
-    if "protobuf" in kind:
-        found = protobuf.decode(data)
-        if found is None:
+    media_type = request.content_type
+    if "protobuf" in media_type:
+        decoded = protobuf.decode(data)
+        if decoded is None:
             raise unsupported()
-        return found
-    if kind not in {"application/json", "application/yaml", "application/octet-stream", "text/plain"}:
+        return decoded
+    if media_type not in {"application/json", "application/yaml", "application/octet-stream", "text/plain"}:
         raise unsupported()
     try:
-        body = yaml.safe_load(data) if kind == "application/yaml" else json.loads(data)
+        body = yaml.safe_load(data) if media_type == "application/yaml" else json.loads(data)
     except (ValueError, yaml.YAMLError) as error:
         raise ApiError(400, f"couldn't get version/kind; json parse error: {error}") from None
     if not isinstance(body, dict):
