@@ -20,7 +20,7 @@ Object = dict[str, Any]
 
 
 class Controller(ABC):
-    """Level-triggered: `reconcile` looks at all there is and takes the next steps."""
+    """A level-triggered controller: `reconcile` examines all objects, not single events."""
 
     # The resources whose changes trigger a reconcile; empty means all.
     watches: tuple[Resource, ...] = ()
@@ -30,9 +30,10 @@ class Controller(ABC):
     def __init__(self, store: Store) -> None:
         self.store = store
         self._wake = asyncio.Event()
-        store.on_change(self._changed)
+        store.on_change(self._on_change)
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
+        """Trigger a reconcile if the changed object is of a watched kind."""
         if not self.watches or event.resource in self.watches:
             self.note(event)
             self._wake.set()
@@ -45,14 +46,14 @@ class Controller(ABC):
         """Reconcile all objects; must not block."""
 
     def create_pod(self, owner: Object, pod: Object, component: str) -> bool:
-        """Create a pod. A quota rejection is only reported as an Event on the owner."""
+        """Create a pod. If that is forbidden, as by a quota, record an Event on `owner` and return False."""
         try:
             self.store.create(PODS, automount.mounted(self.store, pod))
         except ApiError as error:
             if error.reason != "Forbidden":
                 raise
-            said = f"Error creating: {error.message}"
-            events.record(self.store, owner, "Warning", "FailedCreate", said, component=component)
+            message = f"Error creating: {error.message}"
+            events.record(self.store, owner, "Warning", "FailedCreate", message, component=component)
             return False
         return True
 
@@ -72,13 +73,13 @@ class Controller(ABC):
 
 
 def owned_by(item: Object, owner: Object) -> bool:
-    """Whether `owner` is the object's controller."""
-    rows = item["metadata"].get("ownerReferences") or []
-    return any(row.get("controller") and row["uid"] == owner["metadata"]["uid"] for row in rows)
+    """Return whether `owner` is the object's controller."""
+    references = item["metadata"].get("ownerReferences") or []
+    return any(ref.get("controller") and ref["uid"] == owner["metadata"]["uid"] for ref in references)
 
 
 def reference(owner: Object) -> list[Object]:
-    """The owner reference that names a controller."""
+    """Return the `ownerReferences` that make `owner` an object's controller."""
     return [
         {
             "apiVersion": owner["apiVersion"],

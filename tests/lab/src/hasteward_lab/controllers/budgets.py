@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 from hasteward_lab.api.resources import BUDGETS, PODS
@@ -20,20 +21,21 @@ class Budgets(Controller):
         """Update the status of every budget."""
         for budget in self.store.listing(BUDGETS):
             meta, spec = budget["metadata"], budget.get("spec", {})
-            wanted = ((spec.get("selector") or {}).get("matchLabels") or {}).items()
+            selector = ((spec.get("selector") or {}).get("matchLabels") or {}).items()
             pods = self.store.listing(PODS, meta["namespace"])
-            found = [pod for pod in pods if wanted <= (pod["metadata"].get("labels") or {}).items()]
-            healthy = sum(is_ready(pod) and "deletionTimestamp" not in pod["metadata"] for pod in found)
-            self._publish(budget, len(found), healthy, _least(spec, len(found)))
+            selected = [pod for pod in pods if selector <= (pod["metadata"].get("labels") or {}).items()]
+            healthy = sum(is_ready(pod) and "deletionTimestamp" not in pod["metadata"] for pod in selected)
+            self._write_status(budget, len(selected), healthy, _min_available(spec, len(selected)))
 
-    def _publish(self, budget: Object, expected: int, healthy: int, least: int) -> None:
+    def _write_status(self, budget: Object, expected: int, healthy: int, min_available: int) -> None:
+        """Write a PodDisruptionBudget's pod counts and allowed disruptions to its status."""
         meta = budget["metadata"]
         status = {
             "observedGeneration": meta.get("generation", 1),
             "expectedPods": expected,
             "currentHealthy": healthy,
-            "desiredHealthy": least,
-            "disruptionsAllowed": max(healthy - least, 0) if expected else 0,
+            "desiredHealthy": min_available,
+            "disruptionsAllowed": max(healthy - min_available, 0) if expected else 0,
         }
 
         def change(item: Object) -> None:
@@ -42,13 +44,16 @@ class Budgets(Controller):
         self.store.modify(BUDGETS, meta["namespace"], meta["name"], change)
 
 
-def _least(spec: Object, expected: int) -> int:
-    """The number of pods that must stay available; percentages round up, as in Kubernetes."""
+def _min_available(spec: Object, expected: int) -> int:
+    """Return the number of pods that must stay available, out of `expected` pods."""
     if "maxUnavailable" in spec:
-        return max(expected - _count(spec["maxUnavailable"], expected), 0)
-    return _count(spec.get("minAvailable", 1), expected)
+        return max(expected - _pod_count(spec["maxUnavailable"], expected), 0)
+    return _pod_count(spec.get("minAvailable", 1), expected)
 
 
-def _count(value: int | str, expected: int) -> int:
+def _pod_count(value: int | str, expected: int) -> int:
+    """Convert a number, or a percentage of `expected`, to a pod count. Kubernetes rounds percentages up."""
     text = str(value)
-    return -(-expected * int(text[:-1]) // 100) if text.endswith("%") else int(text)
+    if text.endswith("%"):
+        return math.ceil(expected * int(text[:-1]) / 100)
+    return int(text)

@@ -21,7 +21,7 @@ CLASS = "lab"
 
 
 class Claims(Controller):
-    """The provisioner of the storage class `lab`, and the protection of claims in use."""
+    """The controller that provisions PVCs of the storage class `lab` and protects PVCs in use."""
 
     watches = (CLAIMS, PODS)
 
@@ -29,44 +29,52 @@ class Claims(Controller):
         super().__init__(store)
         self._volumes = volumes
         if not store.find(STORAGE_CLASSES, "", CLASS):
-            mark = {"storageclass.kubernetes.io/is-default-class": "true"}
-            made = {"metadata": {"name": CLASS, "annotations": mark}, "provisioner": "lab.hasteward/tmpfs"}
-            more = {"volumeBindingMode": "Immediate", "allowVolumeExpansion": True, "reclaimPolicy": "Delete"}
-            store.create(STORAGE_CLASSES, made | more)
+            annotations = {"storageclass.kubernetes.io/is-default-class": "true"}
+            storage_class = {
+                "metadata": {"name": CLASS, "annotations": annotations},
+                "provisioner": "lab.hasteward/tmpfs",
+            }
+            settings = {
+                "volumeBindingMode": "Immediate",
+                "allowVolumeExpansion": True,
+                "reclaimPolicy": "Delete",
+            }
+            store.create(STORAGE_CLASSES, storage_class | settings)
 
     def note(self, event: Event) -> None:
-        """Release a deleted claim's volume at once, because its name may be reused."""
+        """Release a deleted PVC's volume at once, because its name may be reused."""
         if event.resource == CLAIMS and event.after is None and event.before is not None:
             meta = event.before["metadata"]
             self._volumes.release(meta["namespace"], meta["name"])
             self.store.finish(VOLUMES, "", event.before["spec"].get("volumeName", ""))
 
     def reconcile(self) -> None:
-        """Create the claims of ephemeral volumes, and reconcile every claim."""
+        """Create the PVCs of ephemeral volumes, and reconcile every PVC."""
         for pod in self.store.listing(PODS):
-            self._make_own(pod)
+            self._create_ephemeral_pvcs(pod)
         for claim in self.store.listing(CLAIMS):
             if "deletionTimestamp" in claim["metadata"]:
                 self._unprotect(claim)
             elif claim.get("status", {}).get("phase") != "Bound":
                 self._provision(claim)
             else:
-                self._volume(claim)
-                self._grow(claim)
+                self._ensure_persistent_volume(claim)
+                self._expand(claim)
 
-    def _make_own(self, pod: Object) -> None:
-        """Create the claims of a pod's ephemeral volumes, owned by the pod."""
+    def _create_ephemeral_pvcs(self, pod: Object) -> None:
+        """Create the missing PVCs of a pod's ephemeral volumes, owned by the pod."""
         meta = pod["metadata"]
         for volume in pod["spec"].get("volumes") or []:
             name = claim_of(meta["name"], volume)
             if "ephemeral" not in volume or self.store.find(CLAIMS, meta["namespace"], name):
                 continue
             template = volume["ephemeral"]["volumeClaimTemplate"]
-            own = {"name": name, "namespace": meta["namespace"], "ownerReferences": reference(pod)}
-            made = {"metadata": {**template.get("metadata", {}), **own}, "spec": template["spec"]}
-            self.store.create(CLAIMS, made)
+            pvc_meta = {"name": name, "namespace": meta["namespace"], "ownerReferences": reference(pod)}
+            pvc = {"metadata": {**template.get("metadata", {}), **pvc_meta}, "spec": template["spec"]}
+            self.store.create(CLAIMS, pvc)
 
     def _provision(self, claim: Object) -> None:
+        """Create the storage for a PVC and mark it as Bound. A PVC of another storage class stays Pending."""
         meta, spec = claim["metadata"], claim["spec"]
         if spec.get("storageClassName", CLASS) != CLASS:
             return
@@ -83,7 +91,8 @@ class Claims(Controller):
 
         self.store.modify(CLAIMS, meta["namespace"], meta["name"], bind)
 
-    def _volume(self, claim: Object) -> None:
+    def _ensure_persistent_volume(self, claim: Object) -> None:
+        """Create the PersistentVolume object of a bound PVC if it does not exist yet."""
         name = claim["spec"].get("volumeName", "")
         if not name or self.store.find(VOLUMES, "", name):
             return
@@ -100,34 +109,36 @@ class Claims(Controller):
         status = {"phase": "Bound"}
         self.store.create(VOLUMES, {"metadata": {"name": name}, "spec": spec, "status": status}, status=True)
 
-    def _grow(self, claim: Object) -> None:
+    def _expand(self, claim: Object) -> None:
+        """Expand a PVC's volume if it requests more than its capacity. An invalid size is ignored."""
         meta = claim["metadata"]
-        wanted = claim["spec"].get("resources", {}).get("requests", {}).get("storage", "0")
-        held = claim.get("status", {}).get("capacity", {}).get("storage", "0")
+        requested = claim["spec"].get("resources", {}).get("requests", {}).get("storage", "0")
+        capacity = claim.get("status", {}).get("capacity", {}).get("storage", "0")
         try:
-            if parse_size(wanted) <= parse_size(held):
+            if parse_size(requested) <= parse_size(capacity):
                 return
         except LabError:
             return
-        self._volumes.resize(meta["namespace"], meta["name"], wanted)
+        self._volumes.resize(meta["namespace"], meta["name"], requested)
 
         def grown(item: Object) -> None:
-            item["status"]["capacity"] = {"storage": wanted}
+            item["status"]["capacity"] = {"storage": requested}
 
         self.store.modify(CLAIMS, meta["namespace"], meta["name"], grown)
 
     def _unprotect(self, claim: Object) -> None:
+        """Remove the protection finalizer from a terminating PVC, unless an unfinished pod still uses it."""
         meta = claim["metadata"]
         pods = self.store.listing(PODS, meta["namespace"])
-        if any(meta["name"] in claims_of(pod) for pod in pods if not _is_over(pod)):
+        if any(meta["name"] in claims_of(pod) for pod in pods if not _has_terminated(pod)):
             return
 
-        def let_go(item: Object) -> None:
+        def remove_finalizer(item: Object) -> None:
             finalizers = item["metadata"].get("finalizers", [])
             item["metadata"]["finalizers"] = [name for name in finalizers if name != PROTECTION]
 
-        self.store.modify(CLAIMS, meta["namespace"], meta["name"], let_go)
+        self.store.modify(CLAIMS, meta["namespace"], meta["name"], remove_finalizer)
 
 
-def _is_over(pod: Object) -> bool:
+def _has_terminated(pod: Object) -> bool:
     return pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}

@@ -15,7 +15,7 @@ from hasteward_lab.kubelet.status import is_ready
 
 Object = dict[str, Any]
 
-_HASH = "pod-template-hash"
+_HASH_LABEL = "pod-template-hash"
 
 
 class Deployments(Controller):
@@ -27,55 +27,63 @@ class Deployments(Controller):
         """Reconcile every Deployment."""
         for item in self.store.listing(DEPLOYMENTS):
             if "deletionTimestamp" not in item["metadata"]:
-                self._advance(item)
+                self._reconcile_deployment(item)
 
-    def _advance(self, item: Object) -> None:
-        meta, spec = item["metadata"], item["spec"]
+    def _reconcile_deployment(self, deployment: Object) -> None:
+        """Create missing pods, delete terminated, surplus and replaced pods, and write the status."""
+        meta, spec = deployment["metadata"], deployment["spec"]
         template = json.dumps(spec["template"], sort_keys=True).encode()
         revision = hashlib.sha256(template).hexdigest()[:10]
         pods = [
             pod
             for pod in self.store.listing(PODS, meta["namespace"])
-            if owned_by(pod, item) and "deletionTimestamp" not in pod["metadata"]
+            if owned_by(pod, deployment) and "deletionTimestamp" not in pod["metadata"]
         ]
-        over = [pod for pod in pods if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}]
-        fresh = [pod for pod in pods if pod["metadata"]["labels"][_HASH] == revision and pod not in over]
-        wanted = spec.get("replicas", 1)
-        for _ in range(wanted - len(fresh)):
-            self._start(item, revision)
+        terminated = [pod for pod in pods if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}]
+        updated = [
+            pod
+            for pod in pods
+            if pod["metadata"]["labels"][_HASH_LABEL] == revision and pod not in terminated
+        ]
+        replicas = spec.get("replicas", 1)
+        for _ in range(replicas - len(updated)):
+            self._create_replica(deployment, revision)
         # Delete an old pod once a new one is ready to replace it.
-        old = [pod for pod in pods if pod not in fresh and pod not in over]
-        ready = sum(map(is_ready, fresh))
-        for pod in [*over, *fresh[wanted:], *old[: max(0, len(old) + ready - wanted)]]:
+        old = [pod for pod in pods if pod not in updated and pod not in terminated]
+        ready = sum(map(is_ready, updated))
+        replaced = old[: max(0, len(old) + ready - replicas)]
+        surplus = updated[replicas:]
+        for pod in terminated + surplus + replaced:
             self.store.delete(PODS, meta["namespace"], pod["metadata"]["name"])
-        self._publish(item, len(pods), len(fresh), sum(map(is_ready, pods)))
+        self._write_status(deployment, total=len(pods), updated=len(updated), ready=sum(map(is_ready, pods)))
 
-    def _start(self, item: Object, revision: str) -> None:
-        meta, template = item["metadata"], item["spec"]["template"]
-        told = template.get("metadata", {})
+    def _create_replica(self, deployment: Object, revision: str) -> None:
+        """Create a pod from the Deployment's template, labelled with the template's hash `revision`."""
+        meta, template = deployment["metadata"], deployment["spec"]["template"]
+        template_meta = template.get("metadata", {})
         pod_meta: Object = {
             "name": f"{meta['name']}-{revision}-{generated()}",
             "namespace": meta["namespace"],
-            "labels": {**(told.get("labels") or {}), _HASH: revision},
-            "annotations": dict(told.get("annotations") or {}),
-            "ownerReferences": reference(item),
+            "labels": {**(template_meta.get("labels") or {}), _HASH_LABEL: revision},
+            "annotations": dict(template_meta.get("annotations") or {}),
+            "ownerReferences": reference(deployment),
         }
         pod = {"metadata": pod_meta, "spec": copy.deepcopy(template["spec"])}
         self.store.create(PODS, automount.mounted(self.store, pod))
 
-    def _publish(self, item: Object, there: int, fresh: int, ready: int) -> None:
-        meta, wanted = item["metadata"], item["spec"].get("replicas", 1)
+    def _write_status(self, deployment: Object, total: int, updated: int, ready: int) -> None:
+        meta, wanted = deployment["metadata"], deployment["spec"].get("replicas", 1)
         available = "True" if ready >= wanted else "False"
-        told = {
+        status = {
             "observedGeneration": meta.get("generation", 1),
-            "replicas": there,
-            "updatedReplicas": fresh,
+            "replicas": total,
+            "updatedReplicas": updated,
             "readyReplicas": ready,
             "availableReplicas": ready,
             "unavailableReplicas": max(0, wanted - ready),
             "conditions": [{"type": "Available", "status": available, "reason": "MinimumReplicas"}],
         }
-        if item.get("status") != told:
+        if deployment.get("status") != status:
             self.store.modify(
-                DEPLOYMENTS, meta["namespace"], meta["name"], lambda found: found.update(status=told)
+                DEPLOYMENTS, meta["namespace"], meta["name"], lambda stored: stored.update(status=status)
             )

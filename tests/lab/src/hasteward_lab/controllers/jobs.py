@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from hasteward_lab.api import events
 from hasteward_lab.api.resources import JOBS, PODS
@@ -16,7 +16,16 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-_BACK_OFF, _BACK_OFF_MOST = 10.0, 600.0
+_FIRST_BACK_OFF = 10.0
+_MAX_BACK_OFF = 600.0
+
+
+class _Outcome(NamedTuple):
+    """How a Job has ended; `condition` is "Complete" or "Failed"."""
+
+    condition: str
+    reason: str
+    message: str
 
 
 class Jobs(Controller):
@@ -35,56 +44,75 @@ class Jobs(Controller):
         for job in self.store.listing(JOBS):
             if "deletionTimestamp" in job["metadata"]:
                 continue
-            if _finished(job):
+            if _has_finished(job):
                 self._expire(job)
             elif not job["spec"].get("suspend"):
-                self._advance(job)
+                self._reconcile_job(job)
 
-    def _advance(self, job: Object) -> None:
+    def _reconcile_job(self, job: Object) -> None:
+        """Start the pods that a Job needs, or delete its active pods if it has ended; then set its status."""
         meta, spec = job["metadata"], job["spec"]
-        mine = [pod for pod in self.store.listing(PODS, meta["namespace"]) if owned_by(pod, job)]
-        by_phase = {phase: [p for p in mine if _phase(p) == phase] for phase in ("Succeeded", "Failed")}
-        succeeded, failed = len(by_phase["Succeeded"]), len(by_phase["Failed"])
-        restarts = sum(_restarts(pod) for pod in mine if _phase(pod) not in by_phase)
-        active = [
-            pod for pod in mine if _phase(pod) not in by_phase and "deletionTimestamp" not in pod["metadata"]
-        ]
-        begun = job.get("status", {}).get("startTime") or now()
-        counts: Object = {"startTime": begun, "active": len(active), "succeeded": succeeded, "failed": failed}
-        ruled = [_rule(job, pod) for pod in by_phase["Failed"]]
-        failed -= sum(rule == "Ignore" for rule, _ in ruled)
-        end = next((("Failed", "PodFailurePolicy", why) for rule, why in ruled if rule == "FailJob"), None)
-        end = end or self._end(job, succeeded, failed + restarts, begun)
-        if end:
+        pods = [pod for pod in self.store.listing(PODS, meta["namespace"]) if owned_by(pod, job)]
+        succeeded = sum(_phase(pod) == "Succeeded" for pod in pods)
+        failed = [pod for pod in pods if _phase(pod) == "Failed"]
+        unfinished = [pod for pod in pods if _phase(pod) not in {"Succeeded", "Failed"}]
+        restarts = sum(_restart_count(pod) for pod in unfinished)
+        active = [pod for pod in unfinished if "deletionTimestamp" not in pod["metadata"]]
+        start_time = job.get("status", {}).get("startTime") or now()
+        counts: Object = {
+            "startTime": start_time,
+            "active": len(active),
+            "succeeded": succeeded,
+            "failed": len(failed),
+        }
+        outcome = self._outcome(
+            job, succeeded=succeeded, failed=failed, restarts=restarts, start_time=start_time
+        )
+        if outcome:
             for pod in active:
                 self.store.delete(PODS, meta["namespace"], pod["metadata"]["name"])
             counts["active"] = 0
-        elif self._may_start(by_phase["Failed"]):
+        elif self._may_start(failed):
             missing = spec.get("completions", 1) - succeeded - len(active)
-            for _ in range(min(missing, spec.get("parallelism", 1) - len(active))):
-                counts["active"] += self._start(job)
-        counts["ready"] = 0 if end else sum(map(is_ready, active))
-        self._publish(job, counts, end)
+            free_slots = spec.get("parallelism", 1) - len(active)
+            for _ in range(min(missing, free_slots)):
+                if self._start_pod(job):
+                    counts["active"] += 1
+        counts["ready"] = 0 if outcome else sum(map(is_ready, active))
+        self._write_status(job, counts, outcome)
 
-    def _end(self, job: Object, succeeded: int, failed: int, begun: str) -> tuple[str, str, str] | None:
+    def _outcome(
+        self, job: Object, *, succeeded: int, failed: list[Object], restarts: int, start_time: str
+    ) -> _Outcome | None:
+        """Return how the Job has ended, or None if it continues.
+
+        Container restarts count against the back-off limit, as do the `failed` pods that the
+        podFailurePolicy does not ignore.
+        """
         spec = job["spec"]
+        policy_matches = [_match_failure_policy(job, pod) for pod in failed]
+        for action, message in policy_matches:
+            if action == "FailJob":
+                return _Outcome("Failed", "PodFailurePolicy", message)
         if succeeded >= spec.get("completions", 1):
-            return "Complete", "CompletionsReached", "Reached expected number of succeeded pods"
+            return _Outcome("Complete", "CompletionsReached", "Reached expected number of succeeded pods")
         limit = spec.get("activeDeadlineSeconds")
-        if limit is not None and _since(begun) >= float(limit):
-            return "Failed", "DeadlineExceeded", "Job was active longer than specified deadline"
-        if failed > spec.get("backoffLimit", 6):
-            return "Failed", "BackoffLimitExceeded", "Job has reached the specified backoff limit"
+        if limit is not None and _seconds_since(start_time) >= float(limit):
+            return _Outcome("Failed", "DeadlineExceeded", "Job was active longer than specified deadline")
+        counted_failures = sum(action != "Ignore" for action, _ in policy_matches)
+        if counted_failures + restarts > spec.get("backoffLimit", 6):
+            return _Outcome("Failed", "BackoffLimitExceeded", "Job has reached the specified backoff limit")
         return None
 
     def _may_start(self, failed: list[Object]) -> bool:
-        """Whether the back-off after the last failure has expired."""
+        """Return whether the back-off after the last failed pod has expired. It doubles with each failure."""
         if not failed:
             return True
-        wait = min(_BACK_OFF * 2 ** (len(failed) - 1), _BACK_OFF_MOST) * self._scale
-        return bool(min(_since(_ended_at(pod)) for pod in failed) >= wait)
+        wait = min(_FIRST_BACK_OFF * 2 ** (len(failed) - 1), _MAX_BACK_OFF) * self._scale
+        return bool(min(_seconds_since(_ended_at(pod)) for pod in failed) >= wait)
 
-    def _start(self, job: Object) -> bool:
+    def _start_pod(self, job: Object) -> bool:
+        """Create a pod from the Job's template; return False if that is forbidden, as by a quota."""
         meta, template = job["metadata"], job["spec"]["template"]
         labels = {
             **(template.get("metadata", {}).get("labels") or {}),
@@ -105,56 +133,64 @@ class Jobs(Controller):
         )
         return True
 
-    def _publish(self, job: Object, counts: Object, end: tuple[str, str, str] | None) -> None:
+    def _write_status(self, job: Object, counts: Object, outcome: _Outcome | None) -> None:
+        """Write a Job's pod counts to its status. If it has ended, add conditions and record an Event."""
         meta = job["metadata"]
 
         def change(item: Object) -> None:
             status = item.setdefault("status", {})
             status.update(counts)
             status["uncountedTerminatedPods"] = {}
-            if end is None:
+            if outcome is None:
                 return
-            kind, reason, message = end
-            first = "SuccessCriteriaMet" if kind == "Complete" else "FailureTarget"
-            row = {"status": "True", "reason": reason, "message": message}
-            row |= {"lastProbeTime": now(), "lastTransitionTime": now()}
-            status["conditions"] = [{"type": name, **row} for name in (first, kind)]
+            kind, reason, message = outcome
+            interim_kind = "SuccessCriteriaMet" if kind == "Complete" else "FailureTarget"
+            condition = {"status": "True", "reason": reason, "message": message}
+            condition |= {"lastProbeTime": now(), "lastTransitionTime": now()}
+            status["conditions"] = [{"type": name, **condition} for name in (interim_kind, kind)]
             if kind == "Complete":
                 status["completionTime"] = now()
 
         written = self.store.modify(JOBS, meta["namespace"], meta["name"], change)
-        if end and written:
-            kind = "Normal" if end[0] == "Complete" else "Warning"
-            reason = "Completed" if end[0] == "Complete" else end[1]
-            message = "Job completed" if end[0] == "Complete" else end[2]
-            events.record(self.store, written, kind, reason, message, component="job-controller")
+        if not outcome or not written:
+            return
+        component = "job-controller"
+        if outcome.condition == "Complete":
+            events.record(self.store, written, "Normal", "Completed", "Job completed", component=component)
+        else:
+            events.record(
+                self.store, written, "Warning", outcome.reason, outcome.message, component=component
+            )
 
     def _expire(self, job: Object) -> None:
+        """Delete a finished Job once its `ttlSecondsAfterFinished` has passed."""
         limit = job["spec"].get("ttlSecondsAfterFinished")
         ended = job["status"]["conditions"][-1]["lastTransitionTime"]
-        if limit is not None and _since(ended) >= limit:
+        if limit is not None and _seconds_since(ended) >= limit:
             meta = job["metadata"]
             self.store.delete(JOBS, meta["namespace"], meta["name"])
 
 
-def _rule(job: Object, pod: Object) -> tuple[str, str]:
+def _match_failure_policy(job: Object, pod: Object) -> tuple[str, str]:
     """Match a failed pod against the Job's podFailurePolicy; returns the action and the event message."""
-    meta, codes = pod["metadata"], {}
+    meta = pod["metadata"]
+    exit_codes = {}
     for row in pod["status"].get("containerStatuses", []):
-        codes[row["name"]] = row["state"].get("terminated", {}).get("exitCode", 0)
-    held = {(row["type"], row["status"]) for row in pod["status"].get("conditions", [])}
+        exit_codes[row["name"]] = row["state"].get("terminated", {}).get("exitCode", 0)
+    conditions = {(row["type"], row["status"]) for row in pod["status"].get("conditions", [])}
     for number, rule in enumerate(job["spec"].get("podFailurePolicy", {}).get("rules", [])):
-        end = f"matching {rule['action']} rule at index {number}"
-        if any((row["type"], row.get("status", "True")) in held for row in rule.get("onPodConditions") or []):
-            return rule["action"], f"Pod {meta['namespace']}/{meta['name']} has a condition {end}"
-        wanted = rule.get("onExitCodes") or {}
-        for name, code in codes.items():
-            among = code in wanted.get("values", [])
-            if not wanted or not code or wanted.get("containerName", name) != name:
+        suffix = f"matching {rule['action']} rule at index {number}"
+        patterns = rule.get("onPodConditions") or []
+        if any((pattern["type"], pattern.get("status", "True")) in conditions for pattern in patterns):
+            return rule["action"], f"Pod {meta['namespace']}/{meta['name']} has a condition {suffix}"
+        requirement = rule.get("onExitCodes") or {}
+        for name, code in exit_codes.items():
+            is_listed = code in requirement.get("values", [])
+            if not requirement or not code or requirement.get("containerName", name) != name:
                 continue
-            if among == (wanted["operator"] == "In"):
-                told = f"Container {name} for pod {meta['namespace']}/{meta['name']}"
-                return rule["action"], f"{told} failed with exit code {code} {end}"
+            if is_listed == (requirement["operator"] == "In"):
+                subject = f"Container {name} for pod {meta['namespace']}/{meta['name']}"
+                return rule["action"], f"{subject} failed with exit code {code} {suffix}"
     return "Count", ""
 
 
@@ -162,20 +198,21 @@ def _phase(pod: Object) -> str:
     return str(pod.get("status", {}).get("phase", "Pending"))
 
 
-def _restarts(pod: Object) -> int:
+def _restart_count(pod: Object) -> int:
     return sum(row["restartCount"] for row in pod.get("status", {}).get("containerStatuses", []))
 
 
-def _finished(job: Object) -> bool:
-    rows = job.get("status", {}).get("conditions", [])
-    return any(row["type"] in {"Complete", "Failed"} and row["status"] == "True" for row in rows)
+def _has_finished(job: Object) -> bool:
+    conditions = job.get("status", {}).get("conditions", [])
+    return any(row["type"] in {"Complete", "Failed"} and row["status"] == "True" for row in conditions)
 
 
-def _since(time: str) -> float:
+def _seconds_since(time: str) -> float:
     return (dt.datetime.now(dt.UTC) - dt.datetime.fromisoformat(time)).total_seconds()
 
 
 def _ended_at(pod: Object) -> str:
+    """Return when a pod's container exited, or the pod's creation time if no container did."""
     for row in pod["status"].get("containerStatuses", []):
         ended = row.get("state", {}).get("terminated", {}).get("finishedAt")
         if ended:

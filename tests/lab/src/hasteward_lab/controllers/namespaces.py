@@ -18,11 +18,13 @@ class Namespaces(Controller):
         """Reconcile every namespace."""
         for item in self.store.listing(NAMESPACES):
             if "deletionTimestamp" in item["metadata"]:
-                self._empty(item["metadata"]["name"])
+                self._terminate(item["metadata"]["name"])
             elif item.get("status", {}).get("phase") != "Active":
-                self._complete(item["metadata"]["name"])
+                self._initialize(item["metadata"]["name"])
 
-    def _complete(self, name: str) -> None:
+    def _initialize(self, name: str) -> None:
+        """Mark a new namespace as Active, and give it a default service account and the CA certificate."""
+
         def change(item: Object) -> None:
             item["status"] = {"phase": "Active"}
             item.setdefault("spec", {}).setdefault("finalizers", ["kubernetes"])
@@ -31,17 +33,23 @@ class Namespaces(Controller):
         self.store.modify(NAMESPACES, "", name, change)
         if not self.store.find(ACCOUNTS, name, "default"):
             self.store.create(ACCOUNTS, {"metadata": {"name": "default", "namespace": name}})
-        trusted = self.store.find(CONFIG_MAPS, "kube-system", AUTHORITY)
-        if trusted and not self.store.find(CONFIG_MAPS, name, AUTHORITY):
+        root_ca = self.store.find(CONFIG_MAPS, "kube-system", AUTHORITY)
+        if root_ca and not self.store.find(CONFIG_MAPS, name, AUTHORITY):
             meta = {"name": AUTHORITY, "namespace": name}
-            self.store.create(CONFIG_MAPS, {"metadata": meta, "data": trusted["data"]})
+            self.store.create(CONFIG_MAPS, {"metadata": meta, "data": root_ca["data"]})
 
-    def _empty(self, name: str) -> None:
+    def _terminate(self, name: str) -> None:
+        """Delete the objects in a terminating namespace, and remove the namespace once it is empty."""
+
         def change(item: Object) -> None:
             item.setdefault("status", {})["phase"] = "Terminating"
 
         self.store.modify(NAMESPACES, "", name, change)
-        inside = [row for row in self.store.everything() if row[1]["metadata"].get("namespace") == name]
+        inside = [
+            (resource, item)
+            for resource, item in self.store.everything()
+            if item["metadata"].get("namespace") == name
+        ]
         for resource, item in inside:
             if "deletionTimestamp" not in item["metadata"]:
                 self.store.delete(resource, name, item["metadata"]["name"])

@@ -32,21 +32,25 @@ class Scheduler(Controller):
         """Place every pod that has no node."""
         for pod in self.store.listing(PODS):
             if not pod["spec"].get("nodeName") and "deletionTimestamp" not in pod["metadata"]:
-                self._place(pod)
+                self._schedule(pod)
 
-    def _place(self, pod: Object) -> None:
+    def _schedule(self, pod: Object) -> None:
+        """Assign a pod to a node, or record why it cannot be scheduled.
+
+        A node where the pod's PVCs are already in use is preferred, then the node with the fewest pods.
+        """
         if pod["spec"].get("schedulingGates"):
-            self.store.modify(PODS, pod["metadata"]["namespace"], pod["metadata"]["name"], _gated)
+            self.store.modify(PODS, pod["metadata"]["namespace"], pod["metadata"]["name"], _mark_gated)
             return
-        problem = self._claims(pod)
+        problem = self._pvc_problem(pod)
         nodes = self.store.listing(NODES)
-        fitting = [] if self._faults.unschedulable(pod["metadata"]["name"]) else _fitting(pod, nodes)
-        if problem or not fitting:
-            self._refuse(pod, problem or _why(pod, nodes))
+        eligible = [] if self._faults.unschedulable(pod["metadata"]["name"]) else _eligible_nodes(pod, nodes)
+        if problem or not eligible:
+            self._mark_unschedulable(pod, problem or _no_node_message(pod, nodes))
             return
-        load = [other["spec"].get("nodeName") for other in self.store.listing(PODS)]
-        near = self._near(pod)
-        chosen = min(fitting, key=lambda name: (name not in near, load.count(name), name))
+        assigned_nodes = [other["spec"].get("nodeName") for other in self.store.listing(PODS)]
+        pvc_nodes = self._nodes_using_pvcs(pod)
+        chosen = min(eligible, key=lambda name: (name not in pvc_nodes, assigned_nodes.count(name), name))
 
         def bind(item: Object) -> None:
             item["spec"]["nodeName"] = chosen
@@ -57,11 +61,11 @@ class Scheduler(Controller):
         meta = pod["metadata"]
         bound = self.store.modify(PODS, meta["namespace"], meta["name"], bind)
         if bound:
-            told = f"Successfully assigned {meta['namespace']}/{meta['name']} to {chosen}"
-            events.record(self.store, bound, "Normal", "Scheduled", told, component="default-scheduler")
+            message = f"Successfully assigned {meta['namespace']}/{meta['name']} to {chosen}"
+            events.record(self.store, bound, "Normal", "Scheduled", message, component="default-scheduler")
 
-    def _near(self, pod: Object) -> set[str]:
-        """The nodes where the pod's claims are in use; a node-local volume can only be mounted there."""
+    def _nodes_using_pvcs(self, pod: Object) -> set[str]:
+        """Return the nodes where the pod's PVCs are in use; a node-local volume can only be mounted there."""
         wanted = set(claims_of(pod))
         return {
             other["spec"].get("nodeName", "")
@@ -69,7 +73,8 @@ class Scheduler(Controller):
             if wanted & set(claims_of(other)) and other.get("status", {}).get("phase") == "Running"
         }
 
-    def _claims(self, pod: Object) -> str:
+    def _pvc_problem(self, pod: Object) -> str:
+        """Return why a PVC keeps the pod from being scheduled, or "" if all its PVCs are usable."""
         for name in claims_of(pod):
             claim = self.store.find(CLAIMS, pod["metadata"]["namespace"], name)
             if claim is None:
@@ -80,18 +85,22 @@ class Scheduler(Controller):
                 return "pod has unbound immediate PersistentVolumeClaims"
         return ""
 
-    def _refuse(self, pod: Object, why: str) -> None:
-        meta, message = pod["metadata"], why
-        if not why[0].isdigit():
-            message = f"0/{len(self.store.listing(NODES))} nodes are available: {why}."
+    def _mark_unschedulable(self, pod: Object, reason: str) -> None:
+        """Mark a pod as Unschedulable, and record an Event if that changes its status."""
+        meta = pod["metadata"]
+        message = reason
+        # A reason that starts with a digit already has the prefix "0/N nodes are available".
+        if not reason[0].isdigit():
+            message = f"0/{len(self.store.listing(NODES))} nodes are available: {reason}."
 
         def change(item: Object) -> None:
             status = item.setdefault("status", {})
-            old: Object = next(iter(status.get("conditions") or []), {})
-            row: Object = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
-            row["message"] = message
-            row |= {"lastProbeTime": None, "lastTransitionTime": old.get("lastTransitionTime", now())}
-            status.update({"phase": "Pending", "conditions": [row]})
+            conditions = status.get("conditions")
+            old: Object = conditions[0] if conditions else {}
+            condition: Object = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+            condition["message"] = message
+            condition |= {"lastProbeTime": None, "lastTransitionTime": old.get("lastTransitionTime", now())}
+            status.update({"phase": "Pending", "conditions": [condition]})
 
         before = pod.get("status")
         refused = self.store.modify(PODS, meta["namespace"], meta["name"], change)
@@ -100,41 +109,48 @@ class Scheduler(Controller):
             events.record(self.store, refused, "Warning", "FailedScheduling", message, component=component)
 
 
-def _gated(pod: Object) -> None:
+def _mark_gated(pod: Object) -> None:
     row = {"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}
     pod.setdefault("status", {}).update({"phase": "Pending", "conditions": [row]})
 
 
-def _fitting(pod: Object, nodes: list[Object]) -> list[str]:
-    return [node["metadata"]["name"] for node in nodes if _open(node) and _selected(pod, node)]
+def _eligible_nodes(pod: Object, nodes: list[Object]) -> list[str]:
+    return [node["metadata"]["name"] for node in nodes if _is_schedulable(node) and _selects(pod, node)]
 
 
-def _open(node: Object) -> bool:
+def _is_schedulable(node: Object) -> bool:
     return not node.get("spec", {}).get("unschedulable")
 
 
-def _selected(pod: Object, node: Object) -> bool:
+def _selects(pod: Object, node: Object) -> bool:
+    """Return whether a node satisfies the pod's nodeSelector and node affinity."""
     labels = {"kubernetes.io/hostname": node["metadata"]["name"], **node["metadata"].get("labels", {})}
     wanted = (pod["spec"].get("nodeSelector") or {}).items()
-    return all(labels.get(key) == value for key, value in wanted) and _named(pod, node)
+    return all(labels.get(key) == value for key, value in wanted) and _matches_affinity(pod, node)
 
 
-def _named(pod: Object, node: Object) -> bool:
-    """Whether the node matches the `matchFields` of the pod's node affinity, if it has any."""
+def _matches_affinity(pod: Object, node: Object) -> bool:
+    """Return whether the node is named in the `matchFields` of the pod's node affinity, if it has any."""
     affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
     required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}
-    fields = [
-        row for term in required.get("nodeSelectorTerms") or [] for row in term.get("matchFields") or []
-    ]
+    fields: list[Object] = []
+    for term in required.get("nodeSelectorTerms") or []:
+        fields.extend(term.get("matchFields") or [])
     return not fields or any(node["metadata"]["name"] in row.get("values", []) for row in fields)
 
 
-def _why(pod: Object, nodes: list[Object]) -> str:
-    closed = sum(not _open(node) for node in nodes)
-    other = sum(_open(node) and not _selected(pod, node) for node in nodes)
-    parts = [f"{closed} node(s) were unschedulable"] if closed else []
-    parts += [f"{other} node(s) didn't match Pod's node affinity/selector"] if other else []
-    parts = parts or [f"{len(nodes)} Insufficient memory"]
-    begin = f"0/{len(nodes)} nodes are available"
-    end = f"preemption: {begin}: {len(nodes)} Preemption is not helpful for scheduling."
-    return f"{begin}: {', '.join(parts)}. {end}"
+def _no_node_message(pod: Object, nodes: list[Object]) -> str:
+    """Return the scheduler's message for a pod that fits on no node."""
+    cordoned = sum(not _is_schedulable(node) for node in nodes)
+    mismatched = sum(_is_schedulable(node) and not _selects(pod, node) for node in nodes)
+    reasons = []
+    if cordoned:
+        reasons.append(f"{cordoned} node(s) were unschedulable")
+    if mismatched:
+        reasons.append(f"{mismatched} node(s) didn't match Pod's node affinity/selector")
+    if not reasons:
+        # An injected scheduling fault is reported as a lack of memory.
+        reasons.append(f"{len(nodes)} Insufficient memory")
+    summary = f"0/{len(nodes)} nodes are available"
+    preemption = f"preemption: {summary}: {len(nodes)} Preemption is not helpful for scheduling."
+    return f"{summary}: {', '.join(reasons)}. {preemption}"

@@ -18,7 +18,7 @@ Object = dict[str, Any]
 
 
 class Services(Controller):
-    """Endpoints, EndpointSlices and `/etc/hosts`."""
+    """The controller that maintains Endpoints, EndpointSlices and the Service names in `/etc/hosts`."""
 
     watches = (SERVICES, PODS)
 
@@ -28,65 +28,72 @@ class Services(Controller):
         self._hosts: dict[str, str] = {}
 
     def reconcile(self) -> None:
-        """Reconcile every Service."""
+        """Update the endpoints of every Service, and point its DNS names at its first ready pod."""
         hosts: dict[str, str] = {}
         present = set()
         for service in self.store.listing(SERVICES):
             meta, spec = service["metadata"], service["spec"]
             present.add((meta["namespace"], meta["name"]))
-            pods = self._behind(service) if spec.get("selector") else []
+            pods = self._selected_pods(service) if spec.get("selector") else []
             ready = [pod for pod in pods if is_ready(pod) or spec.get("publishNotReadyAddresses")]
             if spec.get("selector"):
-                self._write(service, pods, ready)
+                self._write_endpoints(service, pods, ready)
             # Only the API listens on the gateway, so a Service without endpoints refuses connections.
-            first = ready[0]["status"]["podIP"] if ready else GATEWAY
+            address = ready[0]["status"]["podIP"] if ready else GATEWAY
             if spec.get("clusterIP") != "None" or ready:
-                hosts |= dict.fromkeys(names(meta["name"], meta["namespace"]), first)
+                hosts |= dict.fromkeys(names(meta["name"], meta["namespace"]), address)
             for pod in ready:
-                inner = f"{pod['metadata']['name']}.{meta['name']}"
-                hosts |= dict.fromkeys(names(inner, meta["namespace"])[1:], pod["status"]["podIP"])
+                pod_host = f"{pod['metadata']['name']}.{meta['name']}"
+                hosts |= dict.fromkeys(names(pod_host, meta["namespace"])[1:], pod["status"]["podIP"])
         for resource in (ENDPOINTS, SLICES):
-            self._forget(resource, present)
+            self._remove_stale(resource, present)
         if hosts != self._hosts:
             self._hosts = hosts
             self._kubelet.set_services(hosts)
 
-    def _behind(self, service: Object) -> list[Object]:
-        meta, wanted = service["metadata"], service["spec"]["selector"].items()
+    def _selected_pods(self, service: Object) -> list[Object]:
+        """Return the pods that a Service selects, if they have an address and are not terminating."""
+        meta, selector = service["metadata"], service["spec"]["selector"].items()
         pods = self.store.listing(PODS, meta["namespace"])
-        found = [pod for pod in pods if wanted <= (pod["metadata"].get("labels") or {}).items()]
+        selected = [pod for pod in pods if selector <= (pod["metadata"].get("labels") or {}).items()]
         return [
             pod
-            for pod in found
+            for pod in selected
             if pod.get("status", {}).get("podIP") and "deletionTimestamp" not in pod["metadata"]
         ]
 
-    def _write(self, service: Object, pods: list[Object], ready: list[Object]) -> None:
+    def _write_endpoints(self, service: Object, pods: list[Object], ready: list[Object]) -> None:
+        """Write a Service's Endpoints and EndpointSlice; of its `pods`, only `ready` get traffic."""
         meta, spec = service["metadata"], service["spec"]
         ports = [
-            {"name": row.get("name", ""), "port": _port(row), "protocol": row.get("protocol", "TCP")}
-            for row in spec.get("ports", [])
+            {
+                "name": port.get("name", ""),
+                "port": _target_port(port),
+                "protocol": port.get("protocol", "TCP"),
+            }
+            for port in spec.get("ports", [])
         ]
-        rest = [pod for pod in pods if pod not in ready]
+        not_ready = [pod for pod in pods if pod not in ready]
         subset: Object = {"ports": ports}
         if ready:
-            subset["addresses"] = [_address(pod) for pod in ready]
-        if rest:
-            subset["notReadyAddresses"] = [_address(pod) for pod in rest]
-        self._put(ENDPOINTS, service, meta["name"], {"subsets": [subset] if pods else []})
-        rows = [
+            subset["addresses"] = [_endpoint_address(pod) for pod in ready]
+        if not_ready:
+            subset["notReadyAddresses"] = [_endpoint_address(pod) for pod in not_ready]
+        self._create_or_update(ENDPOINTS, service, meta["name"], {"subsets": [subset] if pods else []})
+        endpoints = [
             {
                 "addresses": [pod["status"]["podIP"]],
                 "conditions": {"ready": pod in ready, "serving": pod in ready, "terminating": False},
                 "nodeName": pod["spec"].get("nodeName", ""),
-                "targetRef": _address(pod)["targetRef"],
+                "targetRef": _endpoint_address(pod)["targetRef"],
             }
             for pod in pods
         ]
-        content = {"addressType": "IPv4", "endpoints": rows, "ports": ports}
-        self._put(SLICES, service, f"{meta['name']}-lab", content)
+        content = {"addressType": "IPv4", "endpoints": endpoints, "ports": ports}
+        self._create_or_update(SLICES, service, f"{meta['name']}-lab", content)
 
-    def _put(self, resource: Resource, service: Object, name: str, content: Object) -> None:
+    def _create_or_update(self, resource: Resource, service: Object, name: str, content: Object) -> None:
+        """Create or update an Endpoints or EndpointSlice object of a Service."""
         meta = service["metadata"]
         if self.store.find(resource, meta["namespace"], name):
             self.store.modify(resource, meta["namespace"], name, lambda item: item.update(content))
@@ -95,7 +102,8 @@ class Services(Controller):
         fresh = {"name": name, "namespace": meta["namespace"], "labels": labels}
         self.store.create(resource, {"metadata": fresh, **content})
 
-    def _forget(self, resource: Resource, present: set[tuple[str, str]]) -> None:
+    def _remove_stale(self, resource: Resource, present: set[tuple[str, str]]) -> None:
+        """Remove the Endpoints or EndpointSlices whose Service (namespace, name) is not in `present`."""
         for item in self.store.listing(resource):
             meta = item["metadata"]
             service = meta.get("labels", {}).get("kubernetes.io/service-name")
@@ -104,16 +112,17 @@ class Services(Controller):
 
 
 def names(name: str, namespace: str) -> list[str]:
-    """All DNS names of a Service."""
+    """Return all DNS names of a Service, the unqualified name first."""
     return [name, *(f"{name}.{namespace}{end}" for end in ("", ".svc", ".svc.cluster.local"))]
 
 
-def _port(row: Object) -> int:
-    target: Any = row.get("targetPort") or row["port"]
-    return int(target) if str(target).isdigit() else int(row["port"])
+def _target_port(service_port: Object) -> int:
+    """Return the target port of a Service port. A named target falls back to the Service's own port."""
+    target: Any = service_port.get("targetPort") or service_port["port"]
+    return int(target) if str(target).isdigit() else int(service_port["port"])
 
 
-def _address(pod: Object) -> Object:
+def _endpoint_address(pod: Object) -> Object:
     meta = pod["metadata"]
     reference = {"kind": "Pod", "namespace": meta["namespace"], "name": meta["name"], "uid": meta["uid"]}
     return {"ip": pod["status"]["podIP"], "nodeName": pod["spec"].get("nodeName", ""), "targetRef": reference}

@@ -1,4 +1,4 @@
-"""StatefulSets: numbered pods with their own claims, managed in order or in parallel."""
+"""StatefulSets: numbered pods with their own PVCs, managed in order or in parallel."""
 
 from __future__ import annotations
 
@@ -24,43 +24,49 @@ class StatefulSets(Controller):
         """Reconcile every StatefulSet."""
         for item in self.store.listing(STATEFUL_SETS):
             if "deletionTimestamp" not in item["metadata"]:
-                self._advance(item)
+                self._reconcile_set(item)
 
-    def _advance(self, item: Object) -> None:
-        meta, spec = item["metadata"], item["spec"]
+    def _reconcile_set(self, stateful_set: Object) -> None:
+        """Take a StatefulSet's next step: create missing pods, then scale down, then roll out an update."""
+        meta, spec = stateful_set["metadata"], stateful_set["spec"]
         first = spec.get("ordinals", {}).get("start", 0)
-        wanted = list(range(first, first + spec.get("replicas", 1)))
-        self._adopt(item)
+        ordinals = list(range(first, first + spec.get("replicas", 1)))
+        self._adopt(stateful_set)
         pods = {
-            _ordinal(pod): pod for pod in self.store.listing(PODS, meta["namespace"]) if owned_by(pod, item)
+            _ordinal(pod): pod
+            for pod in self.store.listing(PODS, meta["namespace"])
+            if owned_by(pod, stateful_set)
         }
-        revision = _revision(item)
+        revision = _revision(stateful_set)
         parallel = spec.get("podManagementPolicy") == "Parallel"
-        settled = self._create(item, wanted, pods, revision, parallel=parallel)
+        settled = self._create_missing_pods(stateful_set, ordinals, pods, revision, parallel=parallel)
         settled &= self._restart_failed(pods)
-        surplus = sorted((number for number in pods if number not in wanted), reverse=True)
+        surplus = sorted((number for number in pods if number not in ordinals), reverse=True)
         if surplus and (parallel or settled):
-            for number in surplus if parallel else surplus[:1]:
-                self._delete(pods[number])
+            to_delete = surplus if parallel else surplus[:1]
+            for number in to_delete:
+                self._delete_pod(pods[number])
         elif settled and not surplus:
-            self._update(item, wanted, pods, revision)
-        self._delete_scaled_claims(item, wanted, pods)
-        self._publish(item, pods, revision)
+            self._roll_one_pod(stateful_set, ordinals, pods, revision)
+        self._delete_scaled_claims(stateful_set, ordinals, pods)
+        self._write_status(stateful_set, pods, revision)
 
-    def _adopt(self, item: Object) -> None:
+    def _adopt(self, stateful_set: Object) -> None:
         """Adopt matching pods that have no controller, as left by `--cascade=orphan`."""
-        meta = item["metadata"]
-        wanted = item["spec"].get("selector", {}).get("matchLabels") or {}
+        meta = stateful_set["metadata"]
+        selector = stateful_set["spec"].get("selector", {}).get("matchLabels") or {}
         for pod in self.store.listing(PODS, meta["namespace"]):
-            known = pod["metadata"]
-            stem, _, number = known["name"].rpartition("-")
-            fits = stem == meta["name"] and number.isdigit() and "deletionTimestamp" not in known
-            controlled = any(row.get("controller") for row in known.get("ownerReferences") or ())
-            if fits and not controlled and wanted.items() <= (known.get("labels") or {}).items():
-                self.store.modify(PODS, meta["namespace"], known["name"], lambda found: _own(found, item))
+            pod_meta = pod["metadata"]
+            stem, _, number = pod_meta["name"].rpartition("-")
+            fits = stem == meta["name"] and number.isdigit() and "deletionTimestamp" not in pod_meta
+            controlled = any(owner.get("controller") for owner in pod_meta.get("ownerReferences") or ())
+            if fits and not controlled and selector.items() <= (pod_meta.get("labels") or {}).items():
+                self.store.modify(
+                    PODS, meta["namespace"], pod_meta["name"], lambda stored: _add_owner(stored, stateful_set)
+                )
 
-    def _delete_scaled_claims(self, item: Object, wanted: list[int], pods: dict[int, Object]) -> None:
-        """Delete the claims of scaled-down pods if the retention policy says so."""
+    def _delete_scaled_claims(self, item: Object, ordinals: list[int], pods: dict[int, Object]) -> None:
+        """Delete the PVCs of scaled-down pods if the retention policy says so."""
         policy = item["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
         if policy.get("whenScaled") != "Delete":
             return
@@ -68,107 +74,128 @@ class StatefulSets(Controller):
         stems = [f"{row['metadata']['name']}-{meta['name']}-" for row in item["spec"]["volumeClaimTemplates"]]
         for claim in self.store.listing(CLAIMS, meta["namespace"]):
             name = claim["metadata"]["name"]
-            stem, number = name[: name.rfind("-") + 1], name.rsplit("-", 1)[1]
-            mine = stem in stems and number.isdigit()
-            if mine and int(number) not in wanted and int(number) not in pods:
+            number = name.rsplit("-", 1)[1]
+            stem = name.removesuffix(number)
+            belongs_to_set = stem in stems and number.isdigit()
+            if belongs_to_set and int(number) not in ordinals and int(number) not in pods:
                 self.store.delete(CLAIMS, meta["namespace"], name)
 
-    def _create(
-        self, item: Object, wanted: list[int], pods: dict[int, Object], revision: str, *, parallel: bool
+    def _create_missing_pods(
+        self,
+        stateful_set: Object,
+        ordinals: list[int],
+        pods: dict[int, Object],
+        revision: str,
+        *,
+        parallel: bool,
     ) -> bool:
-        """Create what is missing; False while an earlier one is not ready."""
-        for number in wanted:
+        """Create missing pods, and return whether all pods were already in place.
+
+        Unless `parallel`, this stops and returns False at the first pod that is missing, not ready or
+        terminating, so that pods start one after another.
+        """
+        for number in ordinals:
             pod = pods.get(number)
             if pod is None:
-                self._start(item, number, revision)
+                self._create_replica(stateful_set, number, revision)
                 if not parallel:
                     return False
             elif not parallel and (not is_ready(pod) or "deletionTimestamp" in pod["metadata"]):
                 return False
-        return all(number in pods for number in wanted)
+        return all(number in pods for number in ordinals)
 
     def _restart_failed(self, pods: dict[int, Object]) -> bool:
-        """Delete terminated pods so that they are recreated."""
-        over = [pod for pod in pods.values() if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}]
-        for pod in over:
-            self._delete(pod)
-        return not over
+        """Delete terminated pods so that they are recreated; return True if there were none."""
+        terminated = [
+            pod for pod in pods.values() if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}
+        ]
+        for pod in terminated:
+            self._delete_pod(pod)
+        return not terminated
 
-    def _update(self, item: Object, wanted: list[int], pods: dict[int, Object], revision: str) -> None:
+    def _roll_one_pod(
+        self, stateful_set: Object, ordinals: list[int], pods: dict[int, Object], revision: str
+    ) -> None:
         """Replace one pod of an older revision, the highest number first."""
-        strategy = item["spec"].get("updateStrategy", {})
+        strategy = stateful_set["spec"].get("updateStrategy", {})
         if strategy.get("type") == "OnDelete" or not all(is_ready(pod) for pod in pods.values()):
             return
         partition = strategy.get("rollingUpdate", {}).get("partition", 0)
-        for number in reversed(wanted):
+        for number in reversed(ordinals):
             labels = pods[number]["metadata"].get("labels", {})
             if number >= partition and labels.get("controller-revision-hash") != revision:
-                self._delete(pods[number])
+                self._delete_pod(pods[number])
                 return
 
-    def _delete(self, pod: Object) -> None:
+    def _delete_pod(self, pod: Object) -> None:
         meta = pod["metadata"]
         if "deletionTimestamp" not in meta:
             self.store.delete(PODS, meta["namespace"], meta["name"])
 
-    def _start(self, item: Object, number: int, revision: str) -> None:
-        meta, spec = item["metadata"], item["spec"]
-        name = f"{meta['name']}-{number}"
+    def _create_replica(self, stateful_set: Object, ordinal: int, revision: str) -> None:
+        """Create the pod with this ordinal, and its PVCs if they do not exist."""
+        meta, spec = stateful_set["metadata"], stateful_set["spec"]
+        name = f"{meta['name']}-{ordinal}"
         pod_spec = copy.deepcopy(spec["template"].get("spec", {}))
         for template in spec.get("volumeClaimTemplates") or []:
-            kind = template["metadata"]["name"]
-            claim = f"{kind}-{name}"
-            self._claim(item, template, claim)
-            volumes = [row for row in pod_spec.get("volumes", []) if row["name"] != kind]
-            pod_spec["volumes"] = [*volumes, {"name": kind, "persistentVolumeClaim": {"claimName": claim}}]
+            volume_name = template["metadata"]["name"]
+            claim = f"{volume_name}-{name}"
+            self._ensure_pvc(stateful_set, template, claim)
+            volumes = [volume for volume in pod_spec.get("volumes", []) if volume["name"] != volume_name]
+            pod_spec["volumes"] = [
+                *volumes,
+                {"name": volume_name, "persistentVolumeClaim": {"claimName": claim}},
+            ]
         labels = {
             **(spec["template"].get("metadata", {}).get("labels") or {}),
             "statefulset.kubernetes.io/pod-name": name,
-            "apps.kubernetes.io/pod-index": str(number),
+            "apps.kubernetes.io/pod-index": str(ordinal),
             "controller-revision-hash": revision,
         }
         pod_spec |= {"hostname": name, "subdomain": spec.get("serviceName", "")}
         pod_meta = {"name": name, "namespace": meta["namespace"], "labels": labels}
         annotations = spec["template"].get("metadata", {}).get("annotations") or {}
-        pod_meta |= {"annotations": dict(annotations), "ownerReferences": reference(item)}
-        self.create_pod(item, {"metadata": pod_meta, "spec": pod_spec}, "statefulset-controller")
+        pod_meta |= {"annotations": dict(annotations), "ownerReferences": reference(stateful_set)}
+        self.create_pod(stateful_set, {"metadata": pod_meta, "spec": pod_spec}, "statefulset-controller")
 
-    def _claim(self, item: Object, template: Object, name: str) -> None:
-        namespace = item["metadata"]["namespace"]
+    def _ensure_pvc(self, stateful_set: Object, template: Object, name: str) -> None:
+        """Create a PVC from a volumeClaimTemplate, unless it exists."""
+        namespace = stateful_set["metadata"]["namespace"]
         if self.store.find(CLAIMS, namespace, name):
             return
         labels = {
             **(template["metadata"].get("labels") or {}),
-            **(item["spec"].get("selector", {}).get("matchLabels") or {}),
+            **(stateful_set["spec"].get("selector", {}).get("matchLabels") or {}),
         }
         meta: Object = {"name": name, "namespace": namespace, "labels": labels}
-        policy = item["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
+        policy = stateful_set["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
         if policy.get("whenDeleted") == "Delete":
-            meta["ownerReferences"] = reference(item)
+            meta["ownerReferences"] = reference(stateful_set)
         claim = {"metadata": meta, "spec": copy.deepcopy(template["spec"])}
         self.store.create(CLAIMS, admission.defaulted(CLAIMS, claim))
 
-    def _publish(self, item: Object, pods: dict[int, Object], revision: str) -> None:
-        meta = item["metadata"]
+    def _write_status(self, stateful_set: Object, pods: dict[int, Object], revision: str) -> None:
+        """Write a StatefulSet's status. `revision` becomes the current revision once all pods have it."""
+        meta = stateful_set["metadata"]
         ready = [pod for pod in pods.values() if is_ready(pod)]
-        fresh = [
+        updated = [
             p for p in pods.values() if p["metadata"]["labels"].get("controller-revision-hash") == revision
         ]
 
-        def change(found: Object) -> None:
-            status = found.setdefault("status", {})
+        def change(stored: Object) -> None:
+            status = stored.setdefault("status", {})
             status.update(
                 {
-                    "observedGeneration": found["metadata"].get("generation", 1),
+                    "observedGeneration": stored["metadata"].get("generation", 1),
                     "replicas": len(pods),
                     "readyReplicas": len(ready),
                     "availableReplicas": len(ready),
-                    "updatedReplicas": len(fresh),
+                    "updatedReplicas": len(updated),
                     "updateRevision": revision,
                     "collisionCount": 0,
                 }
             )
-            if len(fresh) == len(pods):
+            if len(updated) == len(pods):
                 status["currentRevision"] = revision
             current = status.setdefault("currentRevision", revision)
             labels = [pod["metadata"]["labels"].get("controller-revision-hash") for pod in pods.values()]
@@ -177,9 +204,9 @@ class StatefulSets(Controller):
         self.store.modify(STATEFUL_SETS, meta["namespace"], meta["name"], change)
 
 
-def _own(pod: Object, item: Object) -> None:
+def _add_owner(pod: Object, owner: Object) -> None:
     others = pod["metadata"].get("ownerReferences") or []
-    pod["metadata"]["ownerReferences"] = [*others, *reference(item)]
+    pod["metadata"]["ownerReferences"] = [*others, *reference(owner)]
 
 
 def _ordinal(pod: Object) -> int:
@@ -187,7 +214,10 @@ def _ordinal(pod: Object) -> int:
 
 
 def _revision(item: Object) -> str:
-    """The revision name, hashed after defaulting: the lab's operators bypass the API's defaults."""
+    """Return the revision name of a StatefulSet's pod template.
+
+    The template is hashed after defaulting, because the lab's operators bypass the API's defaults.
+    """
     full = admission.defaulted(STATEFUL_SETS, copy.deepcopy(item))
     content = json.dumps(full["spec"]["template"], sort_keys=True).encode()
     return f"{item['metadata']['name']}-{hashlib.sha256(content).hexdigest()[:10]}"
