@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-_OVER = {"Succeeded", "Failed"}
+_FINAL_PHASES = {"Succeeded", "Failed"}
 
 
 @dataclass(frozen=True)
@@ -28,20 +28,24 @@ class Obstacle:
 
 
 def claim_of(pod: str, volume: Object) -> str:
-    """The claim name of a pod's volume, or "" if it has none. An ephemeral claim is `POD-VOLUME`."""
+    """Return the PVC name of a pod's volume, or "" if it has none. An ephemeral PVC is `POD-VOLUME`."""
     if "ephemeral" in volume:
         return f"{pod}-{volume['name']}"
     return str(volume.get("persistentVolumeClaim", {}).get("claimName", ""))
 
 
 def claims_of(pod: Object) -> list[str]:
-    """The claims a pod mounts."""
-    rows = pod["spec"].get("volumes") or []
-    return [claim for row in rows if (claim := claim_of(pod["metadata"]["name"], row))]
+    """Return the names of the PVCs that a pod mounts."""
+    volumes = pod["spec"].get("volumes") or []
+    names = [claim_of(pod["metadata"]["name"], volume) for volume in volumes]
+    return [name for name in names if name]
 
 
 def obstacle(store: Store, volumes: Volumes, pod: Object) -> Obstacle | None:
-    """Why a pod's volumes cannot be mounted: a claim is missing, or ReadWriteOnce and in use elsewhere."""
+    """Return why a pod's volumes cannot be mounted, or None if they can.
+
+    Either a PVC is missing, or it is ReadWriteOnce and in use on another node.
+    """
     meta = pod["metadata"]
     for name in claims_of(pod):
         claim = store.find(CLAIMS, meta["namespace"], name)
@@ -54,7 +58,7 @@ def obstacle(store: Store, volumes: Volumes, pod: Object) -> Obstacle | None:
         holders = [
             other["metadata"]["name"]
             for other in store.listing(PODS, meta["namespace"])
-            if name in claims_of(other) and _holds(other, pod)
+            if name in claims_of(other) and _is_active_on_other_node(other, pod)
         ]
         if holders:
             volume = claim["spec"].get("volumeName", f"pvc-{claim['metadata']['uid']}")
@@ -66,42 +70,47 @@ def obstacle(store: Store, volumes: Volumes, pod: Object) -> Obstacle | None:
     return None
 
 
-def _holds(other: Object, pod: Object) -> bool:
-    """Say whether another pod has its volumes attached to another node."""
+def _is_active_on_other_node(other: Object, pod: Object) -> bool:
+    """Return whether `other` is an active pod on a different node than `pod`, with its volumes attached."""
     if other["metadata"]["uid"] == pod["metadata"].get("uid"):
         return False
     status = other.get("status", {})
-    begun = bool(status.get("podIP")) and status.get("phase") not in _OVER
-    return begun and other["spec"].get("nodeName") != pod["spec"].get("nodeName")
+    is_active = bool(status.get("podIP")) and status.get("phase") not in _FINAL_PHASES
+    return is_active and other["spec"].get("nodeName") != pod["spec"].get("nodeName")
 
 
 def refuse(store: Store, pod: Object, waiting: str, message: str, reason: str) -> None:
-    """Mark a pod's containers as waiting, and record an Event with the reason."""
+    """Mark a pod's containers as waiting, and record a Warning Event once.
+
+    `waiting` is the reason in the container status, and `reason` is the reason of the Event.
+    """
     meta = pod["metadata"]
 
     def change(item: Object) -> None:
-        rows = []
-        for row in item["spec"]["containers"]:
-            state = ContainerState(row["name"], row["image"], state={"waiting": {"reason": waiting}})
+        statuses = []
+        for container in item["spec"]["containers"]:
+            state = ContainerState(
+                container["name"], container["image"], state={"waiting": {"reason": waiting}}
+            )
             if waiting != "ContainerCreating":
                 state.state["waiting"]["message"] = message
-            rows.append({**state.to_json(), "imageID": ""})
-        placed = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
+            statuses.append({**state.to_json(), "imageID": ""})
+        scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
         old = item.get("status", {})
-        conditions = old.get("conditions") or [{**placed, "lastTransitionTime": now()}]
-        item["status"] = {**old, "phase": "Pending", "containerStatuses": rows, "conditions": conditions}
+        conditions = old.get("conditions") or [{**scheduled, "lastTransitionTime": now()}]
+        item["status"] = {**old, "phase": "Pending", "containerStatuses": statuses, "conditions": conditions}
 
     changed = store.modify(PODS, meta["namespace"], meta["name"], change)
-    if changed is not None and not _told(store, changed, reason, message):
+    if changed is not None and not _has_event(store, changed, reason, message):
         events.record(store, changed, "Warning", reason, message, component="kubelet")
 
 
-def _told(store: Store, pod: Object, reason: str, message: str) -> bool:
+def _has_event(store: Store, pod: Object, reason: str, message: str) -> bool:
     from hasteward_lab.api.resources import EVENTS
 
-    rows = store.listing(EVENTS, pod["metadata"]["namespace"])
+    recorded = store.listing(EVENTS, pod["metadata"]["namespace"])
     return any(
-        row["involvedObject"].get("uid") == pod["metadata"]["uid"]
-        and (row["reason"], row["message"]) == (reason, message)
-        for row in rows
+        event["involvedObject"].get("uid") == pod["metadata"]["uid"]
+        and (event["reason"], event["message"]) == (reason, message)
+        for event in recorded
     )

@@ -52,13 +52,13 @@ class RunningContainer:
             process.wait()
             raise RuntimeError(f"the sandbox of {container.pod} did not start")
         running = cls(container, process, pid, status)
-        await running._begun()
+        await running._wait_for_exec()
         return running
 
-    async def _begun(self) -> None:
+    async def _wait_for_exec(self) -> None:
         """Wait until bwrap has exec'd the container's program; only then is its root in place."""
         for _ in range(500):
-            if _name(self.pid) != "bwrap":
+            if _process_name(self.pid) != "bwrap":
                 return
             await asyncio.sleep(0.01)
 
@@ -70,7 +70,7 @@ class RunningContainer:
         return self._process.returncode
 
     def alive(self) -> bool:
-        """Say whether it still runs."""
+        """Return whether the container is still running."""
         return self._process.poll() is None
 
     def signal(self, number: int) -> None:
@@ -83,7 +83,7 @@ class RunningContainer:
         self.signal(signal.SIGKILL)
 
     def spawn(self, argv: list[str], *, stdin: bool, merge: bool = False) -> subprocess.Popen[bytes]:
-        """Run a command in the container with pipes for its streams."""
+        """Start a command in the container with pipes for its streams; `merge` sends stderr to stdout."""
         return subprocess.Popen(
             entering(self.pid, argv),
             stdin=subprocess.PIPE if stdin else subprocess.DEVNULL,
@@ -95,31 +95,32 @@ class RunningContainer:
         )
 
     async def run(self, argv: list[str], stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
-        """Run a command in the container to its end."""
+        """Run a command in the container, and return its exit status and output."""
         process = self.spawn(argv, stdin=True)
         out, err = await asyncio.to_thread(process.communicate, stdin)
         return subprocess.CompletedProcess(argv, process.returncode, out, err)
 
     def processes(self) -> list[str]:
-        """The command lines of all processes in the container."""
+        """Return the command lines of all processes in the container's PID namespace."""
         namespace = Path(f"/proc/{self.pid}/ns/pid").stat().st_ino
-        rows = []
+        command_lines = []
         for folder in Path("/proc").glob("[0-9]*"):
             try:
                 if (folder / "ns/pid").stat().st_ino == namespace:
                     line = (folder / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-                    rows.append(line.strip())
+                    command_lines.append(line.strip())
             except OSError:
                 continue
-        return sorted(filter(None, rows))
+        return sorted(filter(None, command_lines))
 
 
 def _child_pid(stream: IO[bytes]) -> int | None:
+    """Read the container's PID from bwrap's status line, `{"child-pid": 42}`; None if bwrap wrote none."""
     line = stream.readline()
     return int(json.loads(line)["child-pid"]) if line else None
 
 
-def _name(pid: int) -> str:
+def _process_name(pid: int) -> str:
     try:
         return Path(f"/proc/{pid}/comm").read_text(encoding="utf-8").strip()
     except OSError:

@@ -18,15 +18,20 @@ Object = dict[str, Any]
 # Issues a service account token, given namespace and name.
 Issue = Callable[[str, str], str]
 
-_API = {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": "443"}
-_API |= {"KUBERNETES_SERVICE_PORT_HTTPS": "443", "KUBERNETES_PORT": f"tcp://{GATEWAY}:443"}
+_API_ENV = {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": "443"}
+_API_ENV |= {"KUBERNETES_SERVICE_PORT_HTTPS": "443", "KUBERNETES_PORT": f"tcp://{GATEWAY}:443"}
 
 
 def expanded(text: str, env: Mapping[str, str]) -> str:
-    """Expand ``$(NAME)`` references as Kubernetes does; ``$$`` escapes ``$``."""
-    return re.sub(
-        r"\$(?:\$|\(([^()]+)\))", lambda found: env.get(found[1], found[0]) if found[1] else "$", text
-    )
+    """Expand ``$(NAME)`` references as Kubernetes does: ``$$`` escapes ``$``, and unknown names stay."""
+
+    def substitute(reference: re.Match[str]) -> str:
+        name = reference[1]
+        if not name:
+            return "$"
+        return env.get(name, reference[0])
+
+    return re.sub(r"\$(?:\$|\(([^()]+)\))", substitute, text)
 
 
 class MissingError(Exception):
@@ -34,36 +39,41 @@ class MissingError(Exception):
 
 
 def environment(store: Store, pod: Object, row: Object, address: str) -> dict[str, str]:
-    """The environment of a container; MissingError when something it names is not there."""
+    """Return the environment of the container with the spec `row`; `address` is the pod's IP.
+
+    Raises MissingError if a required Secret, ConfigMap or key does not exist.
+    """
     namespace = pod["metadata"]["namespace"]
-    found = dict(_API)
+    env = dict(_API_ENV)
     for source in row.get("envFrom", []):
         prefix = source.get("prefix", "")
-        for key, content in _all(store, namespace, source).items():
-            found[prefix + key] = content.decode(errors="replace")
-    for item in row.get("env", []):
-        value: str | None = expanded(item.get("value") or "", found)
-        if "valueFrom" in item:
-            value = _one(store, namespace, item["valueFrom"], pod, address)
+        for key, content in _env_from(store, namespace, source).items():
+            env[prefix + key] = content.decode(errors="replace")
+    for variable in row.get("env", []):
+        value: str | None = expanded(variable.get("value") or "", env)
+        if "valueFrom" in variable:
+            value = _value_from(store, namespace, variable["valueFrom"], pod, address)
         if value is not None:
-            found[item["name"]] = value
-    return found
+            env[variable["name"]] = value
+    return env
 
 
-def _all(store: Store, namespace: str, source: Object) -> dict[str, bytes]:
+def _env_from(store: Store, namespace: str, source: Object) -> dict[str, bytes]:
+    """Return all data of the Secret or ConfigMap that an `envFrom` entry names."""
     for field, resource in (("secretRef", SECRETS), ("configMapRef", CONFIG_MAPS)):
         reference = source.get(field)
         if reference:
-            return _data(store, resource, namespace, reference["name"], bool(reference.get("optional")))
+            return _read_data(store, resource, namespace, reference["name"], bool(reference.get("optional")))
     return {}
 
 
-def _one(store: Store, namespace: str, source: Object, pod: Object, address: str) -> str | None:
+def _value_from(store: Store, namespace: str, source: Object, pod: Object, address: str) -> str | None:
+    """Resolve a variable's `valueFrom`; return None if it names an optional key that is missing."""
     for field, resource in (("secretKeyRef", SECRETS), ("configMapKeyRef", CONFIG_MAPS)):
         reference = source.get(field)
         if reference:
             optional = bool(reference.get("optional"))
-            data = _data(store, resource, namespace, reference["name"], optional)
+            data = _read_data(store, resource, namespace, reference["name"], optional)
             if reference["key"] not in data:
                 if optional:
                     return None
@@ -72,11 +82,12 @@ def _one(store: Store, namespace: str, source: Object, pod: Object, address: str
                     f"couldn't find key {reference['key']} in {kind} {namespace}/{reference['name']}"
                 )
             return data[reference["key"]].decode(errors="replace")
-    return _field(pod, source.get("fieldRef", {}).get("fieldPath", ""), address)
+    return _pod_field(pod, source.get("fieldRef", {}).get("fieldPath", ""), address)
 
 
-def _field(pod: Object, path: str, address: str) -> str:
-    told = {
+def _pod_field(pod: Object, path: str, address: str) -> str:
+    """Return the pod field that a downward API `fieldPath` names; "" if the lab does not support it."""
+    values = {
         "metadata.name": pod["metadata"]["name"],
         "metadata.namespace": pod["metadata"]["namespace"],
         "metadata.uid": pod["metadata"].get("uid", ""),
@@ -84,10 +95,11 @@ def _field(pod: Object, path: str, address: str) -> str:
         "spec.serviceAccountName": pod["spec"].get("serviceAccountName", ""),
         "status.podIP": address,
     }
-    return str(told.get(path, ""))
+    return str(values.get(path, ""))
 
 
-def _data(store: Store, resource: Any, namespace: str, name: str, optional: bool) -> dict[str, bytes]:
+def _read_data(store: Store, resource: Any, namespace: str, name: str, optional: bool) -> dict[str, bytes]:
+    """Return the decoded data of a Secret or ConfigMap. If it is missing, raise unless it is `optional`."""
     item = store.find(resource, namespace, name)
     if item is None:
         if optional:
@@ -101,9 +113,9 @@ def _data(store: Store, resource: Any, namespace: str, name: str, optional: bool
 
 
 def fill(store: Store, pod: Object, volume: Object, folder: Path, issue: Issue) -> None:
-    """Write a volume made of a Secret or ConfigMap, or projected; MissingError when one is not there."""
+    """Write the files of a Secret, ConfigMap or projected volume; MissingError if a source is missing."""
     for source in volume.get("projected", {}).get("sources", [volume]):
-        _fill(store, pod["metadata"]["namespace"], source, folder)
+        _write_key_files(store, pod["metadata"]["namespace"], source, folder)
         token = source.get("serviceAccountToken")
         if token:
             account = pod["spec"].get("serviceAccountName") or "default"
@@ -112,20 +124,24 @@ def fill(store: Store, pod: Object, volume: Object, folder: Path, issue: Issue) 
             (folder / token["path"]).write_text(text, encoding="ascii")
         for row in source.get("downwardAPI", {}).get("items", []):
             folder.mkdir(parents=True, exist_ok=True)
-            text = str(_field(pod, row["fieldRef"]["fieldPath"], ""))
+            text = str(_pod_field(pod, row["fieldRef"]["fieldPath"], ""))
             (folder / row["path"]).write_text(text, encoding="utf-8")
 
 
-def _fill(store: Store, namespace: str, volume: Object, folder: Path) -> None:
-    for field, resource, name in (("secret", SECRETS, "secretName"), ("configMap", CONFIG_MAPS, "name")):
+def _write_key_files(store: Store, namespace: str, volume: Object, folder: Path) -> None:
+    """Write the keys of a Secret or ConfigMap volume as files into `folder`; ignore other volume types."""
+    for field, resource, name_field in (
+        ("secret", SECRETS, "secretName"),
+        ("configMap", CONFIG_MAPS, "name"),
+    ):
         source = volume.get(field)
         if source is None:
             continue
-        named = source[name] if name in source else source["name"]
-        data = _data(store, resource, namespace, named, bool(source.get("optional")))
-        wanted = source.get("items")
-        files = {row["path"]: data.get(row["key"]) for row in wanted} if wanted else data
-        modes = {row["path"]: row["mode"] for row in wanted or [] if "mode" in row}
+        object_name = source[name_field] if name_field in source else source["name"]
+        data = _read_data(store, resource, namespace, object_name, bool(source.get("optional")))
+        items = source.get("items")
+        files = {item["path"]: data.get(item["key"]) for item in items} if items else data
+        modes = {item["path"]: item["mode"] for item in items or [] if "mode" in item}
         folder.mkdir(parents=True, exist_ok=True)
         for path, content in files.items():
             if content is None:

@@ -28,26 +28,32 @@ _NAME = re.compile(r"([^/:@]+)(:[^/:@]+)?(@sha256:[0-9a-f]+)?$")
 
 
 def known(image: str) -> tuple[str, ...] | None:
-    """The default command of an image; None if the image is unknown."""
-    return _COMMANDS.get(_short(image))
+    """Return the default command of an image; None if the image is unknown."""
+    return _COMMANDS.get(_short_name(image))
 
 
-def _short(image: str) -> str:
-    """Its name without registry, tag and digest."""
-    found = _NAME.search(image)
-    return found[1] if found else ""
+def _short_name(image: str) -> str:
+    """Return an image's name without registry, tag and digest."""
+    parsed = _NAME.search(image)
+    return parsed[1] if parsed else ""
 
 
 def generic(pod: Object, path: tuple[str, ...], brought: Mapping[str, LabImage]) -> Image | None:
-    """The image of a pod's container, run as the user its security context names."""
-    row = pod["spec"]["containers"][0]
-    own = brought.get(_short(row["image"]))
-    if own is None and known(row["image"]) is None:
+    """Build the image of a pod's first container, run as the user that its security context names.
+
+    `path` lists the directories for PATH, and `brought` holds the custom images by name. Returns None if
+    the image is neither well-known nor custom.
+    """
+    container = pod["spec"]["containers"][0]
+    custom = brought.get(_short_name(container["image"]))
+    if custom is None and known(container["image"]) is None:
         return None
-    contexts = (row.get("securityContext") or {}, pod["spec"].get("securityContext") or {})
-    uid = next((int(context["runAsUser"]) for context in contexts if "runAsUser" in context), 0)
+    container_security = container.get("securityContext") or {}
+    pod_security = pod["spec"].get("securityContext") or {}
+    uid = int(container_security.get("runAsUser", pod_security.get("runAsUser", 0)))
     user = {0: "root", 26: "postgres", 999: "mysql"}.get(uid, "user")
-    image = Image(row["image"], user, uid, path, writable=not contexts[0].get("readOnlyRootFilesystem"))
-    if own is None:
+    writable = not container_security.get("readOnlyRootFilesystem")
+    image = Image(container["image"], user, uid, path, writable=writable)
+    if custom is None:
         return image
-    return replace(image, path=(*own.folders, *path), binds=own.folders, entrypoint=own.command)
+    return replace(image, path=(*custom.folders, *path), binds=custom.folders, entrypoint=custom.command)

@@ -32,10 +32,10 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 Key = tuple[str, str]
 
-_HANDOVER = 0.02
-_DIALLED = 5.0
+_HANDOVER_POLL_SECONDS = 0.02
+_DIAL_TIMEOUT = 5.0
 PROTECTION = "kubernetes.io/pvc-protection"
-_RETRY = 0.2
+_RETRY_SECONDS = 0.2
 
 
 class Kubelet:
@@ -59,10 +59,10 @@ class Kubelet:
         self._tasks: set[asyncio.Task[None]] = set()
         self._hosts: dict[str, str] = {}
         self._services: dict[str, str] = {}
-        self._named: dict[str, str] = {}
+        self._host_overrides: dict[str, str] = {}
         # Pods that are assigned to this kubelet and not yet removed.
-        self._begun: set[Key] = set()
-        store.on_change(self._changed)
+        self._assigned: set[Key] = set()
+        store.on_change(self._on_change)
 
     def set_up(self) -> None:
         """Create the pod network."""
@@ -70,7 +70,7 @@ class Kubelet:
 
     @property
     def network(self) -> Network:
-        """The pod network, for chaos."""
+        """The pod network, into which tests inject faults."""
         return self._network
 
     def add_image(self, image: Image) -> None:
@@ -83,7 +83,7 @@ class Kubelet:
 
     def set_hosts(self, hosts: Mapping[str, str]) -> None:
         """Set host names for all pods; they take precedence over Services."""
-        self._named = dict(hosts)
+        self._host_overrides = dict(hosts)
         self._publish_hosts()
 
     def set_services(self, hosts: Mapping[str, str]) -> None:
@@ -92,29 +92,30 @@ class Kubelet:
         self._publish_hosts()
 
     def _publish_hosts(self) -> None:
-        self._hosts = {**self._services, **self._named}
+        """Write the Service names and the host overrides to `/etc/hosts` of every pod."""
+        self._hosts = {**self._services, **self._host_overrides}
         for worker in self._workers.values():
             worker.set_hosts(self._hosts)
 
     def address(self, namespace: str, pod: str) -> str | None:
-        """The address of a pod that is there."""
+        """Return a pod's IP address, or None if the kubelet does not run the pod."""
         worker = self._workers.get((namespace, pod))
         return worker.address if worker else None
 
     def worker(self, namespace: str, pod: str) -> PodWorker:
-        """The worker of a pod; 404 when there is none."""
-        found = self._workers.get((namespace, pod))
-        if found is None:
+        """Return the worker of a pod; raise 404 if there is none."""
+        worker = self._workers.get((namespace, pod))
+        if worker is None:
             raise not_found("pods", "", pod)
-        return found
+        return worker
 
     async def run_once(self, pod: Object, name: str, argv: list[str]) -> None:
         """Run one command to completion in a pod's environment; RuntimeError if it fails."""
         image = self._images[pod["spec"]["containers"][0]["image"]]
-        once = {**pod, "metadata": {**pod["metadata"], "name": name, "uid": ""}}
+        temporary_pod = {**pod, "metadata": {**pod["metadata"], "name": name, "uid": ""}}
         folder = self._folder / f"{pod['metadata']['namespace']}_{name}"
         address = self._network.add(name)
-        worker = self._worker(once, image, address, folder)
+        worker = self._new_worker(temporary_pod, image, address, folder)
         worker.prepare()
         worker.set_hosts(self._hosts)
         log = folder / "logs/1.log"
@@ -123,7 +124,7 @@ class Kubelet:
                 running = await RunningContainer.start(worker.container(tuple(argv)), stream)
             code = await running.wait()
             if code:
-                raise RuntimeError(f"{name} failed with code {code}: {_reason(log)}")
+                raise RuntimeError(f"{name} failed with code {code}: {_failure_reason(log)}")
         finally:
             self._network.remove(name)
             worker.clean()
@@ -133,14 +134,15 @@ class Kubelet:
     def spawn(
         self, namespace: str, pod: str, argv: list[str], *, stdin: bool, tty: bool, container: str = ""
     ) -> subprocess.Popen[bytes]:
-        """Start a command in a pod."""
+        """Start a command in a pod; raise if the container is not running or lacks the program."""
         worker = self._workers.get((namespace, pod))
         if worker is not None and worker.is_native(container):
             raise CommandNotFoundError(argv[0])
         if worker is not None and not worker.runs(container):
             raise ContainerNotRunningError(pod)
-        running = self._running(namespace, pod)
+        running = self._running_container(namespace, pod)
         path = running.container.environment()["PATH"]
+        # Every container has /usr, so without it the container's root is not in place.
         if not has_program(running.pid, "/usr", path):
             raise ContainerNotRunningError(pod)
         if not has_program(running.pid, argv[0], path):
@@ -149,28 +151,28 @@ class Kubelet:
 
     async def dial(self, namespace: str, pod: str, port: int) -> socket.socket:
         """Connect to a port of a pod, as a kubelet does: in the pod's network, to its localhost."""
-        path = Network.path(self._running(namespace, pod).container.pod)
+        path = Network.path(self._running_container(namespace, pod).container.pod)
 
         def connect() -> socket.socket:
             enter(path)
-            return socket.create_connection(("127.0.0.1", port), timeout=_DIALLED)
+            return socket.create_connection(("127.0.0.1", port), timeout=_DIAL_TIMEOUT)
 
         return await asyncio.get_running_loop().run_in_executor(WANDERERS, connect)
 
     def log_file(self, namespace: str, pod: str, *, previous: bool, container: str = "") -> Path | None:
-        """The container's output so far."""
+        """Return a container's log file; None if it never ran. No name means the first container."""
         worker = self._workers.get((namespace, pod))
         return worker.log_file(previous=previous, container=container) if worker else None
 
     def writes(self, namespace: str, pod: str, log: Path) -> bool:
-        """Say whether the container that writes this log still runs."""
+        """Return whether the container that writes this log still runs."""
         worker = self._workers.get((namespace, pod))
         if worker is None or worker.running is None:
             return False
         return worker.log_file(previous=False, container=worker.current) == log
 
     def log_clock(self, namespace: str, pod: str, log: Path) -> LogClock:
-        """The timestamps of a log."""
+        """Return the clock that records when each part of a log was written."""
         return self.worker(namespace, pod).clock(log)
 
     def adopt(self, process: subprocess.Popen[bytes], held: list[IO[bytes]]) -> None:
@@ -191,12 +193,12 @@ class Kubelet:
     async def stop(self, namespace: str, pod: str, *, gentle: bool = False) -> None:
         """Stop the container, gracefully if `gentle`, and keep it stopped."""
         self.worker(namespace, pod).hold(gentle=gentle)
-        await self._until(namespace, pod, running=False)
+        await self._wait_until(namespace, pod, running=False)
 
     async def start(self, namespace: str, pod: str) -> None:
         """Let the container start again."""
         self.worker(namespace, pod).release()
-        await self._until(namespace, pod, running=True)
+        await self._wait_until(namespace, pod, running=True)
 
     async def kill(self, namespace: str, pod: str) -> None:
         """Kill -9 the container."""
@@ -207,7 +209,7 @@ class Kubelet:
             await running.wait()
 
     def processes(self, namespace: str, pod: str) -> list[str]:
-        """The command lines of all processes in the pod."""
+        """Return the command lines of all processes in the pod."""
         running = self.worker(namespace, pod).running
         return running.processes() if running else []
 
@@ -221,79 +223,84 @@ class Kubelet:
 
     # Pod lifecycle.
 
-    def _running(self, namespace: str, pod: str) -> RunningContainer:
+    def _running_container(self, namespace: str, pod: str) -> RunningContainer:
         worker = self._workers.get((namespace, pod))
         if worker is None or worker.running is None or not worker.running.alive():
             raise ContainerNotRunningError(pod)
         return worker.running
 
-    async def _until(self, namespace: str, pod: str, *, running: bool) -> None:
+    async def _wait_until(self, namespace: str, pod: str, *, running: bool) -> None:
+        """Wait up to 10 seconds until the pod's container is running, or stopped if `running` is False."""
         for _ in range(500):
             worker = self._workers.get((namespace, pod))
             if worker is None or (worker.running is not None) is running:
                 return
             await asyncio.sleep(0.02)
 
-    def _changed(self, event: Event) -> None:
+    def _on_change(self, event: Event) -> None:
+        """Start a pod when it is assigned to a node, and stop it when it is deleted."""
         if event.resource is not PODS:
             return
-        was_placed = bool(event.before and event.before["spec"].get("nodeName"))
-        if event.after and event.after["spec"].get("nodeName") and not was_placed:
-            self._start(self._live(event.after))
+        was_scheduled = bool(event.before and event.before["spec"].get("nodeName"))
+        if event.after and event.after["spec"].get("nodeName") and not was_scheduled:
+            self._run_in_background(self._run_pod(event.after))
         elif event.after and "deletionTimestamp" in event.after["metadata"]:
             meta = event.after["metadata"]
             worker = self._workers.get((meta["namespace"], meta["name"]))
-            marked = event.before and "deletionTimestamp" in event.before["metadata"]
+            was_terminating = event.before and "deletionTimestamp" in event.before["metadata"]
             grace = meta.get("deletionGracePeriodSeconds", 30)
             if worker is None:
-                self._begun.discard((meta["namespace"], meta["name"]))
-                self._store_finish_soon(meta)
-            elif not marked or grace == 0:
-                self._start(self._end(worker, grace))
+                self._assigned.discard((meta["namespace"], meta["name"]))
+                self._finish_deletion_soon(meta)
+            elif not was_terminating or grace == 0:
+                self._run_in_background(self._terminate_pod(worker, grace))
         elif event.before and event.after is None:
             meta = event.before["metadata"]
             worker = self._workers.get((meta["namespace"], meta["name"]))
             if worker is not None and worker.uid == meta["uid"]:
                 # Force deletion removed the object first; now kill its processes.
-                self._start(self._end(worker, 0))
+                self._run_in_background(self._terminate_pod(worker, 0))
 
-    def _start(self, work: Any) -> None:
+    def _run_in_background(self, work: Any) -> None:
+        """Run a coroutine as a task, keeping a reference so that it is not garbage-collected."""
         task: asyncio.Task[None] = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _store_finish_soon(self, meta: Object) -> None:
+    def _finish_deletion_soon(self, meta: Object) -> None:
+        """End the grace period of a pod without a worker, once the store's current change is done."""
         ended = self._store.ended
         asyncio.get_running_loop().call_soon(ended, PODS, meta["namespace"], meta["name"])
 
-    async def _live(self, pod: Object) -> None:
+    async def _run_pod(self, pod: Object) -> None:
+        """Wait for a pod's image, volumes and configuration, then run it. Give up if it is deleted first."""
         meta = pod["metadata"]
         key = (meta["namespace"], meta["name"])
-        self._begun.add(key)
+        self._assigned.add(key)
         while key in self._workers:  # noqa: ASYNC110 - no per-pod event to wait on
             # An earlier pod of this name is still terminating.
-            await asyncio.sleep(_HANDOVER)
-        image = await self._pull(pod, key)
-        if image is None or not await self._attached(pod, key):
+            await asyncio.sleep(_HANDOVER_POLL_SECONDS)
+        image = await self._wait_for_image(pod, key)
+        if image is None or not await self._wait_for_volumes(pod, key):
             return
         address = self._network.add(meta["name"])
         folder = self._folder / f"{key[0]}_{key[1]}"
-        worker = self._worker(pod, image, address, folder)
-        while key in self._begun:
+        worker = self._new_worker(pod, image, address, folder)
+        while key in self._assigned:
             try:
                 worker.prepare()
                 worker.container()
                 break
             except contents.MissingError as error:
-                self._refuse(pod, "CreateContainerConfigError", str(error), "Failed")
-                await asyncio.sleep(_RETRY)
+                self._report_waiting(pod, "CreateContainerConfigError", str(error), "Failed")
+                await asyncio.sleep(_RETRY_SECONDS)
         else:
             return
         worker.set_hosts(self._hosts)
         self._workers[key] = worker
         await worker.run()
 
-    def _worker(self, pod: Object, image: Image, address: str, folder: Path) -> PodWorker:
+    def _new_worker(self, pod: Object, image: Image, address: str, folder: Path) -> PodWorker:
         store, volumes = self._store, self._volumes
         return PodWorker(
             pod,
@@ -308,33 +315,37 @@ class Kubelet:
             hurried=lambda: self.hurried,
         )
 
-    async def _pull(self, pod: Object, key: Key) -> Image | None:
-        """Resolve a pod's image; the pod waits while the image is unknown."""
+    async def _wait_for_image(self, pod: Object, key: Key) -> Image | None:
+        """Wait until the pod's image is known, and return it; None if the pod is deleted first."""
         name = pod["spec"]["containers"][0]["image"]
-        while key in self._begun:
+        while key in self._assigned:
             path = next((image.path for image in self._images.values()), ())
             image = self._images.get(name) or images.generic(pod, path, self.brought)
             if image:
                 return image
-            self._refuse(pod, "ErrImagePull", f'failed to pull image "{name}": not found', "Failed")
-            await asyncio.sleep(_RETRY)
+            self._report_waiting(pod, "ErrImagePull", f'failed to pull image "{name}": not found', "Failed")
+            await asyncio.sleep(_RETRY_SECONDS)
         return None
 
-    async def _attached(self, pod: Object, key: Key) -> bool:
+    async def _wait_for_volumes(self, pod: Object, key: Key) -> bool:
         """Wait until all of a pod's volumes can be mounted; False if the pod is deleted first."""
-        while key in self._begun:
+        while key in self._assigned:
             obstacle = attach.obstacle(self._store, self._volumes, pod)
             if obstacle is None:
                 return True
-            self._refuse(pod, "ContainerCreating", obstacle.message, obstacle.reason)
-            await asyncio.sleep(_RETRY)
+            self._report_waiting(pod, "ContainerCreating", obstacle.message, obstacle.reason)
+            await asyncio.sleep(_RETRY_SECONDS)
         return False
 
-    def _refuse(self, pod: Object, waiting: str, message: str, reason: str) -> None:
+    def _report_waiting(self, pod: Object, waiting: str, message: str, reason: str) -> None:
         """Report why a pod's container cannot be created yet."""
         attach.refuse(self._store, pod, waiting, message, reason)
 
-    async def _end(self, worker: PodWorker, grace: float) -> None:
+    async def _terminate_pod(self, worker: PodWorker, grace: float) -> None:
+        """Stop a pod within `grace` seconds, free its network and files, and complete its deletion.
+
+        A newer pod with the same name is left alone.
+        """
         key = (worker.namespace, worker.name)
         await worker.end(grace)
         if self._workers.get(key) is not worker:
@@ -343,15 +354,17 @@ class Kubelet:
         with contextlib.suppress(RuntimeError):
             self._network.remove(worker.name)
         worker.clean()
-        there = self._store.find(PODS, *key)
-        if there is not None and there["metadata"]["uid"] == worker.uid:
-            self._begun.discard(key)
+        stored = self._store.find(PODS, *key)
+        if stored is not None and stored["metadata"]["uid"] == worker.uid:
+            self._assigned.discard(key)
             self._store.ended(PODS, *key)
-        self._unprotect(worker.namespace)
+        self._release_unused_pvcs(worker.namespace)
 
-    def _unprotect(self, namespace: str) -> None:
-        """Release terminating claims that no pod uses any more."""
-        used = {claim for pod in self._store.listing(PODS, namespace) for claim in attach.claims_of(pod)}
+    def _release_unused_pvcs(self, namespace: str) -> None:
+        """Remove the terminating PVCs that no pod uses any more, and their volumes."""
+        used: set[str] = set()
+        for pod in self._store.listing(PODS, namespace):
+            used.update(attach.claims_of(pod))
         for claim in self._store.listing(CLAIMS, namespace):
             name = claim["metadata"]["name"]
             if "deletionTimestamp" in claim["metadata"] and name not in used:
@@ -359,10 +372,10 @@ class Kubelet:
                 self._volumes.release(namespace, name)
 
 
-def _reason(log: Path) -> str:
-    """The log line that best explains why a program failed."""
+def _failure_reason(log: Path) -> str:
+    """Return the log line that best explains a failure: the first error, or else the last line."""
     lines = log.read_text(encoding="utf-8", errors="replace").strip().splitlines() or ["it said nothing"]
-    telling = [
-        line for line in lines if any(word in line for word in ("No space", "PANIC", "FATAL", "error:"))
-    ]
-    return (telling or lines[-1:])[0]
+    for line in lines:
+        if any(word in line for word in ("No space", "PANIC", "FATAL", "error:")):
+            return line
+    return lines[-1]

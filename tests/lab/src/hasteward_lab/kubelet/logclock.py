@@ -7,8 +7,8 @@ import bisect
 import time
 from pathlib import Path
 
-_LOOK = 0.5
-_MOST = 20_000
+_SAMPLE_SECONDS = 0.5
+_MAX_SAMPLES = 20_000
 
 
 class LogClock:
@@ -23,22 +23,23 @@ class LogClock:
         """Sample the file size until cancelled."""
         while True:
             self.mark()
-            await asyncio.sleep(_LOOK)
+            await asyncio.sleep(_SAMPLE_SECONDS)
 
     def mark(self) -> None:
-        """Note how large the file is now."""
+        """Record the current time and the size of the log file, if the file has grown."""
         size = self.path.stat().st_size if self.path.exists() else 0
-        if size and (not self._sizes or size > self._sizes[-1]) and len(self._sizes) < _MOST:
+        last_size = self._sizes[-1] if self._sizes else 0
+        if size > last_size and len(self._sizes) < _MAX_SAMPLES:
             self._times.append(time.time())
             self._sizes.append(size)
 
     def offset(self, since: float) -> int:
-        """The offset of the first output written at or after `since`."""
+        """Return the offset of the first output written at or after `since`."""
         self.mark()
         index = bisect.bisect_left(self._times, since)
         return self._sizes[index - 1] if index else 0
 
     def written(self, position: int) -> float:
-        """When the byte at a position was written."""
+        """Return the approximate time at which the byte at `position` of the log was written."""
         index = bisect.bisect_right(self._sizes, position)
         return self._times[min(index, len(self._times) - 1)] if self._times else time.time()

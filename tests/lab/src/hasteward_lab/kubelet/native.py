@@ -22,8 +22,8 @@ Object = dict[str, Any]
 T = TypeVar("T")
 
 _THREADS = ThreadPoolExecutor(max_workers=12, thread_name_prefix="native")
-_RETRY = 0.5
-_PATIENCE = 1.0
+_RETRY_SECONDS = 0.5
+_CONNECT_TIMEOUT = 1.0
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ class Place:
             stream.write(f"{now()} {text}\n")
 
     async def listen(self, port: int) -> socket.socket:
-        """A socket that listens on all addresses of the pod."""
+        """Return a socket that listens on all addresses of the pod."""
 
         def bind() -> socket.socket:
             return socket.create_server(("0.0.0.0", port), reuse_port=True)
@@ -67,10 +67,13 @@ class Place:
         return await self.inside(bind)
 
     async def reaches_api(self) -> bool:
-        """Whether the pod can reach the API. Programs here read the store directly, so they must check."""
+        """Return whether the pod can reach the API.
+
+        In-process programs read the store directly, so they would not otherwise notice a partition.
+        """
 
         def connect() -> None:
-            socket.create_connection((GATEWAY, 443), timeout=_PATIENCE).close()
+            socket.create_connection((GATEWAY, 443), timeout=_CONNECT_TIMEOUT).close()
 
         try:
             await self.inside(connect)
@@ -100,37 +103,37 @@ class Native:
         self._program = program
         self._place = place
 
-    async def prepare(self, told: Callable[[], None]) -> None:
-        """Run it as an init container, retrying until it succeeds."""
+    async def prepare(self, publish_status: Callable[[], None]) -> None:
+        """Run the program as an init container, retrying until it succeeds."""
         while True:
             self.state.started()
-            told()
+            publish_status()
             try:
                 await self._program(self._place)
             except (OSError, ValueError, RuntimeError) as error:
-                self._failed(error)
-                told()
-                await asyncio.sleep(_RETRY)
+                self._record_crash(error)
+                publish_status()
+                await asyncio.sleep(_RETRY_SECONDS)
                 continue
             self.state.ended(0)
             self.state.ready = True
-            told()
+            publish_status()
             return
 
-    async def serve(self, told: Callable[[], None]) -> None:
-        """Run it as a sidecar until cancelled."""
+    async def serve(self, publish_status: Callable[[], None]) -> None:
+        """Run the program as a sidecar, restarting it until cancelled."""
         while True:
             self.state.started()
             self.state.ready = True
-            told()
+            publish_status()
             try:
                 await self._program(self._place)
             except (OSError, ValueError, RuntimeError) as error:
-                self._failed(error)
-                told()
-            await asyncio.sleep(_RETRY)
+                self._record_crash(error)
+                publish_status()
+            await asyncio.sleep(_RETRY_SECONDS)
 
-    def _failed(self, error: Exception) -> None:
+    def _record_crash(self, error: Exception) -> None:
         self._place.say(f"error: {error}")
         self.state.ended(1)
         self.state.restarts += 1

@@ -17,7 +17,7 @@ GATEWAY_MAC = "02:00:0a:58:00:01"
 SUBNET = "10.88.0.0/24"
 _NAMESPACES = Path("/run/netns")
 _CLONE_NEWNET = 0x40000000
-_FIRST, _LAST = 11, 250
+_FIRST_HOST, _LAST_HOST = 11, 250
 
 
 def run(*argv: str) -> None:
@@ -41,7 +41,7 @@ class Network:
     """Addresses and links of the pods. A pod keeps its namespace over restarts of its container."""
 
     def __init__(self) -> None:
-        self._next = _FIRST
+        self._next_host = _FIRST_HOST
         self._links: dict[str, tuple[str, str]] = {}
 
     def set_up(self) -> None:
@@ -53,19 +53,20 @@ class Network:
 
     def add(self, pod: str) -> str:
         """Give a pod its namespace and a fresh address, and return the address."""
-        number, self._next = self._next, self._next + 1 if self._next < _LAST else _FIRST
+        number = self._next_host
+        self._next_host = number + 1 if number < _LAST_HOST else _FIRST_HOST
         address, link = f"10.88.0.{number}", f"v{number}"
         self._links[pod] = (link, address)
         run("ip", "netns", "add", pod)
         run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", pod)
         run("ip", "link", "set", link, "master", BRIDGE, "up")
-        inside = (
+        pod_commands = (
             f"link set lo up\naddr add {address}/24 dev eth0\nlink set eth0 up\n"
             f"route add default via {GATEWAY}\n"
         )
         subprocess.run(
             [find("ip"), "-netns", pod, "-batch", "-"],
-            input=inside,
+            input=pod_commands,
             text=True,
             check=True,
             capture_output=True,
@@ -78,14 +79,14 @@ class Network:
             run("ip", "netns", "del", pod)
 
     def addresses(self) -> dict[str, str]:
-        """The addresses of all pods on the network."""
+        """Return the IP addresses of all pods on the network, by pod name."""
         return {pod: address for pod, (_, address) in self._links.items()}
 
     def link(self, pod: str) -> str:
-        """The bridge's side of a pod's link."""
+        """Return the name of the bridge's end of a pod's veth pair."""
         return self._links[pod][0]
 
     @staticmethod
     def path(pod: str) -> str:
-        """The file that stands for a pod's network namespace."""
+        """Return the path of a pod's network namespace."""
         return str(_NAMESPACES / pod)

@@ -22,12 +22,12 @@ _ETC = (
     "ssl/certs",
     "nsswitch.conf",
 )
-_TOP = ("bin", "sbin", "lib", "lib32", "lib64", "libx32")
+_TOP_LEVEL_FOLDERS = ("bin", "sbin", "lib", "lib32", "lib64", "libx32")
 
 
 @dataclass(frozen=True)
 class Image:
-    """What an image brings: programs of this machine, a user, and files put into empty volumes."""
+    """An emulated image: programs of this machine, a user, and files to put into empty volumes."""
 
     name: str
     user: str
@@ -60,7 +60,7 @@ class Mount:
 
 @dataclass(frozen=True)
 class Container:
-    """All it takes to start one container."""
+    """The settings needed to start one container."""
 
     pod: str
     image: Image
@@ -72,14 +72,14 @@ class Container:
     message: Mount | None = None
 
     def environment(self) -> dict[str, str]:
-        """The environment every process of the container begins with."""
+        """Return the initial environment of every process in the container."""
         path = ":".join((*self.image.path, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"))
         base = {"PATH": path, "HOSTNAME": self.pod, "HOME": "/var/lib/postgresql", "LANG": "C.UTF-8"}
         return {**base, **self.env}
 
 
 def write_etc(folder: Path, image: Image, pod: str) -> None:
-    """Write the files of /etc that are a container's own."""
+    """Write a container's own /etc files into `folder`: users, host names and the image's files."""
     folder.mkdir(parents=True, exist_ok=True)
     user = f"{image.user}:x:{image.uid}:{image.uid}::/var/lib/postgresql:/bin/sh\n"
     (folder / "passwd").write_text(f"root:x:0:0:root:/root:/bin/sh\n{user}", encoding="ascii")
@@ -92,10 +92,10 @@ def write_etc(folder: Path, image: Image, pod: str) -> None:
         (folder / name).write_text(content, encoding="utf-8")
 
 
-def _root(image: Image) -> list[str]:
-    """Arguments for a new root file system that has only the host's programs, read-only."""
+def _root_arguments(image: Image) -> list[str]:
+    """Return the bwrap arguments for a root file system that has only the host's programs, read-only."""
     argv = ["--ro-bind", "/usr", "/usr"]
-    for name in _TOP:
+    for name in _TOP_LEVEL_FOLDERS:
         path = Path("/") / name
         if path.is_symlink():
             argv += ["--symlink", str(path.readlink()), str(path)]
@@ -116,11 +116,20 @@ def _root(image: Image) -> list[str]:
 
 
 def command(container: Container, status_descriptor: int) -> list[str]:
-    """The command line that runs a container; its first process is PID 1 of the pod."""
+    """Return the command line that runs a container; its first process is PID 1 of the pod.
+
+    bwrap writes the container's PID and exit code to `status_descriptor`.
+    """
     image = container.image
-    argv = [find("nsenter"), f"--net={Network.path(container.pod)}", "--", find("bwrap"), *_root(image)]
-    own = [name for name, _ in image.etc]
-    for name in ("passwd", "group", "hosts", "hostname", "resolv.conf", *own):
+    argv = [
+        find("nsenter"),
+        f"--net={Network.path(container.pod)}",
+        "--",
+        find("bwrap"),
+        *_root_arguments(image),
+    ]
+    image_etc_files = [name for name, _ in image.etc]
+    for name in ("passwd", "group", "hosts", "hostname", "resolv.conf", *image_etc_files):
         argv += ["--ro-bind", str(container.etc / name), f"/etc/{name}"]
     argv += ["--dev", "/dev"]
     if container.message:
@@ -142,7 +151,9 @@ def command(container: Container, status_descriptor: int) -> list[str]:
         for folder in image.binds:
             if not mount.read_only and Path(mount.target) in Path(folder).parents:
                 argv += ["--ro-bind", folder, folder]
-    argv += ["--chdir", "/"] if image.writable else ["--remount-ro", "/", "--chdir", "/"]
+    if not image.writable:
+        argv += ["--remount-ro", "/"]
+    argv += ["--chdir", "/"]
     argv += ["--unshare-user", "--uid", str(image.uid), "--gid", str(image.uid)]
     argv += ["--unshare-pid", "--unshare-uts", "--unshare-ipc", "--hostname", container.pod]
     argv += ["--die-with-parent", "--new-session", "--as-pid-1", "--cap-drop", "ALL"]
@@ -154,7 +165,7 @@ def command(container: Container, status_descriptor: int) -> list[str]:
 
 #: Only a child enters the container's PID namespace, so fork. The parent closes its copies of the pipes, so
 #: that a close by the command takes effect, and then exits as the command does.
-_CHILD = """$p = fork // die $!;
+_FORK_SCRIPT = """$p = fork // die $!;
 exec { $ARGV[0] } @ARGV or exit 127 if !$p;
 close $_ for *STDIN, *STDOUT, *STDERR;
 waitpid $p, 0;
@@ -164,23 +175,24 @@ exit $? >> 8;
 
 
 def entering(pid: int, argv: list[str]) -> list[str]:
-    """The command line that runs a command in a container, in a session of its own."""
-    return [
-        find("nsenter"),
-        *("-t", str(pid), "--user", "--mount", "--pid", "--uts", "--net", "--ipc"),
-        *("--preserve-credentials", "--no-fork", "--", "/usr/bin/perl", "-e", _CHILD),
-        *("/usr/bin/setsid", "--", *argv),
-    ]
+    """Return the command line that runs `argv` in the container of process `pid`, in a new session."""
+    namespaces = ["--user", "--mount", "--pid", "--uts", "--net", "--ipc"]
+    enter = [find("nsenter"), "-t", str(pid), *namespaces, "--preserve-credentials", "--no-fork", "--"]
+    fork = ["/usr/bin/perl", "-e", _FORK_SCRIPT]
+    return [*enter, *fork, "/usr/bin/setsid", "--", *argv]
 
 
 def has_program(pid: int, program: str, path: str) -> bool:
-    """Say whether a container has such a program, looking through its own root."""
+    """Return whether a container has such a program, looking through its own root."""
     root = Path(f"/proc/{pid}/root")
     if "/" in program:
-        return _is_there(root / program.lstrip("/"))
-    return any(_is_there(root / folder.lstrip("/") / program) for folder in path.split(":"))
+        return _is_visible(root / program.lstrip("/"))
+    return any(_is_visible(root / folder.lstrip("/") / program) for folder in path.split(":"))
 
 
-def _is_there(path: Path) -> bool:
-    """Whether a file exists and is not masked. Symlinks are not followed: they would resolve on the host."""
+def _is_visible(path: Path) -> bool:
+    """Return whether a file exists and is not masked with /dev/null.
+
+    Symlinks are not followed, because they would resolve on the host.
+    """
     return os.path.lexists(path) and not stat.S_ISCHR(path.lstat().st_mode)

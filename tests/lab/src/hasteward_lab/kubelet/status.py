@@ -9,17 +9,17 @@ from hasteward_lab.api.store import now
 
 Object = dict[str, Any]
 
-_BACK_OFF_FIRST, _BACK_OFF_MOST = 10.0, 300.0
+_FIRST_BACK_OFF, _MAX_BACK_OFF = 10.0, 300.0
 
 
 def back_off(restarts: int) -> float:
-    """The restart back-off in seconds: 0 the first time, then 10, 20, 40 ..."""
-    return 0.0 if restarts <= 1 else min(_BACK_OFF_FIRST * 2 ** (restarts - 2), _BACK_OFF_MOST)
+    """Return the restart back-off in seconds: 0 the first time, then 10, 20, 40 and so on up to 300."""
+    return 0.0 if restarts <= 1 else min(_FIRST_BACK_OFF * 2 ** (restarts - 2), _MAX_BACK_OFF)
 
 
 @dataclass
 class ContainerState:
-    """What is known of one container."""
+    """The kubelet's record of one container's state."""
 
     name: str
     image: str
@@ -28,7 +28,7 @@ class ContainerState:
     ready: bool = False
     restarts: int = 0
     starts: int = 0
-    #: its startup probe has not succeeded yet
+    #: True until the container's startup probe has succeeded.
     starting: bool = False
 
     def started(self) -> None:
@@ -39,18 +39,19 @@ class ContainerState:
 
     def ended(self, code: int, message: str = "") -> None:
         """Record the container's exit code and termination message."""
-        begun = self.state.get("running", {}).get("startedAt", now())
-        ended = {
+        started_at = self.state.get("running", {}).get("startedAt", now())
+        termination = {
             "exitCode": code,
             "reason": "Completed" if code == 0 else "Error",
-            "startedAt": begun,
+            "startedAt": started_at,
             "finishedAt": now(),
             "containerID": self.container_id,
-            **({"message": message} if message else {}),
         }
+        if message:
+            termination["message"] = message
         self.ready = False
-        self.last = {"terminated": ended}
-        self.state = {"terminated": ended}
+        self.last = {"terminated": termination}
+        self.state = {"terminated": termination}
 
     def waiting(self, seconds: float, pod: str, namespace: str) -> None:
         """Record that the container is in CrashLoopBackOff."""
@@ -64,7 +65,7 @@ class ContainerState:
         return f"containerd://{self.starts:064x}"
 
     def to_json(self) -> Object:
-        """One entry of containerStatuses."""
+        """Return the container's entry for `containerStatuses`."""
         return {
             "name": self.name,
             "image": self.image,
@@ -90,10 +91,10 @@ def pod_status(
     `ended` is the final phase of a terminated pod; `first` are the init containers.
     """
     ready = all(container.ready for container in containers)
-    begun = any(container.starts for container in containers)
+    has_started = any(container.starts for container in containers)
     old = pod.get("status", {})
     status: Object = {
-        "phase": ended or ("Running" if begun else "Pending"),
+        "phase": ended or ("Running" if has_started else "Pending"),
         "hostIP": "10.88.0.1",
         "podIP": address,
         "podIPs": [{"ip": address}],
@@ -103,33 +104,34 @@ def pod_status(
     }
     if first:
         status["initContainerStatuses"] = [container.to_json() for container in first]
-    prepared = all(container.ready for container in first or [])
-    why = {"Succeeded": "PodCompleted", "Failed": "PodFailed"}.get(ended, "ContainersNotReady")
-    wanted = {
+    initialized = all(container.ready for container in first or [])
+    not_ready_reason = {"Succeeded": "PodCompleted", "Failed": "PodFailed"}.get(ended, "ContainersNotReady")
+    conditions = {
         "PodReadyToStartContainers": (not ended, ""),
         "PodScheduled": (True, ""),
-        "Initialized": (prepared, "PodCompleted" if ended == "Succeeded" else "ContainersNotInitialized"),
-        "ContainersReady": (ready, why),
-        "Ready": (ready, why),
+        "Initialized": (initialized, "PodCompleted" if ended == "Succeeded" else "ContainersNotInitialized"),
+        "ContainersReady": (ready, not_ready_reason),
+        "Ready": (ready, not_ready_reason),
     }
     before = {row["type"]: row for row in old.get("conditions", [])}
     status["conditions"] = [
-        _condition(kind, holds, reason, before.get(kind)) for kind, (holds, reason) in wanted.items()
+        _condition(kind, holds, reason, before.get(kind)) for kind, (holds, reason) in conditions.items()
     ]
     return status
 
 
 def _condition(kind: str, holds: bool, reason: str, before: Object | None) -> Object:
+    """Build a pod condition. If its status is unchanged, return `before` to keep the transition time."""
     value = "True" if holds else "False"
     if before and before["status"] == value:
         return before
-    row: Object = {"type": kind, "status": value, "lastProbeTime": None, "lastTransitionTime": now()}
+    condition: Object = {"type": kind, "status": value, "lastProbeTime": None, "lastTransitionTime": now()}
     if not holds and reason:
-        row["reason"] = reason
-    return row
+        condition["reason"] = reason
+    return condition
 
 
 def is_ready(pod: Object) -> bool:
-    """Say whether a pod's Ready condition is true."""
-    rows = pod.get("status", {}).get("conditions", [])
-    return any(row["type"] == "Ready" and row["status"] == "True" for row in rows)
+    """Return whether a pod's Ready condition is true."""
+    conditions = pod.get("status", {}).get("conditions", [])
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)

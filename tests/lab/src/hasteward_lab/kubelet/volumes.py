@@ -1,4 +1,4 @@
-"""Volumes with an enforced size: each claim is a tmpfs in the supervisor's mount namespace."""
+"""Volumes with an enforced size: each PVC is a tmpfs in the supervisor's mount namespace."""
 
 from __future__ import annotations
 
@@ -16,64 +16,65 @@ _BLOCK = 1 << 20
 
 
 def parse_size(text: str) -> int:
-    """Bytes of a Kubernetes quantity."""
-    found = re.fullmatch(r"(\d+)(Ki|Mi|Gi|k|M|G|)", text)
-    if not found:
+    """Convert a Kubernetes quantity, such as `512Mi`, to bytes."""
+    parsed = re.fullmatch(r"(\d+)(Ki|Mi|Gi|k|M|G|)", text)
+    if not parsed:
         raise LabError(f"{text!r} is no size: write 512Mi or 1Gi")
-    return int(found[1]) * _UNITS[found[2]]
+    return int(parsed[1]) * _UNITS[parsed[2]]
 
 
 class Volumes:
-    """The claims of one lab, by name."""
+    """The storage behind the PVCs of one lab."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
 
     def path(self, namespace: str, claim: str) -> Path:
-        """The mount point of a claim, whether or not it exists."""
+        """Return the mount point of a PVC, whether or not it exists."""
         return self.root / f"{namespace}_{claim}"
 
     def provision(self, namespace: str, claim: str, size: str) -> Path:
-        """Make a claim's volume."""
+        """Mount a tmpfs of this size for a PVC, and return its path."""
         path = self.path(namespace, claim)
         path.mkdir(parents=True)
         run("mount", "-t", "tmpfs", "-o", f"size={parse_size(size)},mode=0755", "tmpfs", str(path))
         return path
 
     def resize(self, namespace: str, claim: str, size: str) -> None:
-        """Give a claim's volume another size, while it is in use."""
+        """Resize a PVC's volume while it is in use."""
         path = self.path(namespace, claim)
         if path.exists():
             run("mount", "-o", f"remount,size={parse_size(size)}", str(path))
 
     def release(self, namespace: str, claim: str) -> None:
-        """Delete a claim's volume and all that is on it."""
+        """Delete a PVC's volume with all its data."""
         path = self.path(namespace, claim)
         if path.exists():
             run("umount", "--lazy", str(path))
             path.rmdir()
 
     def fill(self, namespace: str, claim: str, leave: int) -> int:
-        """Fill a volume until `leave` bytes are free and return the free bytes; negative removes
-        the filler.
+        """Fill a volume until `leave` bytes are free, and return the free bytes.
+
+        A negative `leave` removes the filler file.
         """
         path = self.path(namespace, claim)
         ballast = path / _BALLAST
         ballast.unlink(missing_ok=True)
         if leave < 0:
-            return _free(path)
+            return _free_bytes(path)
         ballast.touch(0o600)
         with ballast.open("wb") as filler:
-            # The server may take or give back room meanwhile, so look again until it fits.
-            while (free := _free(path)) > leave:
+            # The server may allocate or free space meanwhile, so measure again after each allocation.
+            while (free := _free_bytes(path)) > leave:
                 try:
                     os.posix_fallocate(filler.fileno(), ballast.stat().st_size, free - leave)
                 except OSError as error:
-                    if error.errno != errno.ENOSPC or _free(path) == free:
+                    if error.errno != errno.ENOSPC or _free_bytes(path) == free:
                         raise
         return free
 
 
-def _free(path: Path) -> int:
-    found = os.statvfs(path)
-    return found.f_bavail * found.f_frsize
+def _free_bytes(path: Path) -> int:
+    stats = os.statvfs(path)
+    return stats.f_bavail * stats.f_frsize
