@@ -232,6 +232,7 @@ RENAMED = {
 #: Modules that were merged into others. Moves before release 4866807c are here too, so that `released_name`
 #: does not undo them.
 MERGED = {
+    "adapters.host.command_line": "adapters.host.processes",
     "adapters.notices.http": "builtin.notices.http",
     "adapters.notices.programs": "app.hook_programs",
     "adapters.restic.affected": "builtin.check.affected",
@@ -266,6 +267,9 @@ MERGED = {
     "app.resources.repository": "builtin.operator.policies.repository",
     "app.retentions": "builtin.prune.retentions",
     "app.verdict": "builtin.triage.verdict",
+    "builtin.backup.manifest_cache": "builtin.backup.request",
+    "builtin.operator.claims.older_prune": "builtin.operator.claims.follower",
+    "builtin.runs.progress": "builtin.runs.records",
     "cli.answer": "cli.command",
     "cli.commands.*": "builtin.*.command",
     "cli.commands.completion": "builtin.about.completion",
@@ -289,6 +293,7 @@ MERGED = {
     "cli.shared.machine": "cli.legacy",
     "cli.verb": "cli.legacy cli.command cli.shared config.setting",
     "cli.verbs": "cli.legacy",
+    "config.lines": "config.file",
     "config.settings": "cli.legacy config.setting",
     "domain.copying": "builtin.copy.rules",
     "domain.damage": "builtin.check.damage",
@@ -587,6 +592,7 @@ MOVED_NAMES = {
         "closing": "run_afterwards",
     },
     "builtin.backup.hooks": {"Surrounded": "BackupWithHooks", "surrounded": "with_hooks"},
+    "builtin.backup.manifest_cache": {"LastManifest": "builtin.backup.request.LastManifest"},
     "builtin.check.damage": {"damaged": "find_damaged_backups"},
     "builtin.check.records": {"CheckMemory": "CheckRecords"},
     "builtin.check.restic": {"closed_by": "damage_preventing_open"},
@@ -688,6 +694,7 @@ MOVED_NAMES = {
     "builtin.prune.space_hints": {"choices": "ways_to_free_space"},
     "builtin.repositories.command": {"configured": "configured_repositories"},
     "builtin.restore.guards": {"TAKEN": "builtin.operator.restore_lock.TAKEN", "owned_by": "guarded_context"},
+    "builtin.runs.progress": {"RunProgress": "builtin.runs.records.RunProgress"},
     "builtin.runs.text": {"listed": "run_table", "shown": "run_log"},
     "builtin.s3.recovery_hints": {"way_back": "missing_repository_hint"},
     "builtin.s3.rules": {"before_loss": "time_before_loss", "to_bring_back": "versions_to_restore"},

@@ -6,11 +6,10 @@ import difflib
 import os
 import stat
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from hasteward.config.lines import line_of
 from hasteward.config.setting import Setting, Value
 from hasteward.config.toml_errors import explain_toml_error
 from hasteward.config.values import from_toml
@@ -213,3 +212,29 @@ def require_in_file(setting: Setting, path: Path | None) -> None:
             hint=f"use {setting.ways}",
             code="config.not_in_file",
         )
+
+
+def line_of(text: str, keys: Sequence[str]) -> int:
+    """Return the number of the line where the key at the path `keys` begins.
+
+    Parses the first line, the first two, and so on, until the result contains the key.
+    """
+    lines = text.replace("\r\n", "\n").split("\n")
+    statement_start = 1
+    for count in range(1, len(lines) + 1):
+        try:
+            document = tomllib.loads("\n".join(lines[:count]))
+        except tomllib.TOMLDecodeError:
+            continue  # in the middle of a value
+        if _has_key_path(document, keys):
+            return statement_start
+        statement_start = count + 1
+    raise KeyError(".".join(keys))
+
+
+def _has_key_path(document: object, keys: Sequence[str]) -> bool:
+    for key in keys:
+        if not isinstance(document, Mapping) or key not in document:
+            return False
+        document = document[key]
+    return True

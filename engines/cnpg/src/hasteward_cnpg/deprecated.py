@@ -36,6 +36,7 @@ MOVED_NAMES = {
     "collect.deep_triage": {"Reader": "MemberFileReader"},
     "collect.files": {"Place": "DataLocation", "output_of": "script_output"},
     "collect.repair_inputs": {"check_may_claim": "check_may_create_pvc"},
+    "diagnose": {"human": "rounded_size"},
     "diagnose.checks": {"capacity": "check_capacity", "operator": "check_operator"},
     "diagnose.space": {"more_space": "space_advice"},
     "dump.choose": {"Choice": "ChosenMember", "staleness": "staleness_gaps"},
@@ -86,8 +87,11 @@ MOVED_NAMES = {
         "Verify": "VerifyData",
         "arguments": "script_arguments",
     },
+    "plan": {"human": "rounded_size"},
     "plan.acts": {"Kind": "StepKind", "Place": "VolumePlanner", "lower_number": "describe_lower_number"},
     "plan.checks": {"Checked": "BasePlanner"},
     "plan.space": {"SpaceKind": "SpaceStepKind"},
     "recover.servers": {"keep": "keep_scratch_cluster"},
 }
+
+MERGED = {"collect.wal": "collect.deep_triage", "collect.connections": "collect.deep_triage"}

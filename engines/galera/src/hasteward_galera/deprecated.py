@@ -80,6 +80,7 @@ MOVED_NAMES = {
     "diagnose.gate": {"way_on": "next_command_behind_fence"},
     "diagnose.space": {"more_space": "space_advice"},
     "dump.member_choice": {"Chosen": "ChosenMember"},
+    "extract": {"human": "rounded_size"},
     "facts.helpers": {"reader": "reader_pod", "volumes": "writable_mounts", "writer": "writer_pod"},
     "facts.logs": {"found_nobody": "found_no_primary_component"},
     "facts.objects": {"mounts": "pvcs_in_use", "recovers": "recovery_job_member"},

@@ -68,8 +68,18 @@ MOVED = {
     "mysql.recovery.bases": "mysql.recovery.base_backups",
     "mysql.recovery.choice": "mysql.recovery.base_choice",
     "mysql.recovery.lacking_objects": "mysql.recovery.skipped_objects",
+    "mysql.recovery.log_events": "mysql.recovery.binlog.log_events",
+    "mysql.recovery.logs": "mysql.recovery.binlog.logs",
+    "mysql.recovery.mysql_events": "mysql.recovery.binlog.mysql_events",
+    "mysql.recovery.mysql_replay": "mysql.recovery.binlog.mysql_replay",
     "mysql.recovery.overlap": "mysql.recovery.initial_doubts",
+    "mysql.recovery.programs": "mysql.recovery.parsing.programs",
+    "mysql.recovery.row_counts": "mysql.recovery.binlog.row_counts",
     "mysql.recovery.server": "mysql.recovery.scratch_server",
+    "mysql.recovery.statements": "mysql.recovery.parsing.statements",
+    "mysql.recovery.table_access": "mysql.recovery.parsing.table_access",
+    "mysql.recovery.table_changes": "mysql.recovery.parsing.table_changes",
+    "mysql.recovery.volatility": "mysql.recovery.parsing.volatility",
     "mysql.rejections": "mysql.facts.rejections",
     "mysql.replacement": "mysql.restore.table.row_replacement",
     "mysql.replacement.checks": "mysql.restore.table.row_replacement.checks",
@@ -171,6 +181,7 @@ MOVED = {
 }
 MOVED_NAMES = {
     "comparison.differences": {"State": "RowState"},
+    "formatting": {"human": "rounded_size"},
     "inventory": {"added": "lines_digest", "heading": "find_heading", "whole": "split_whole_lines"},
     "mysql.collect.accounts": {
         "compare": "compare_accounts",
@@ -275,10 +286,11 @@ MOVED_NAMES = {
         "in_schema": "redirect_sequences",
     },
     "mysql.facts.table_offsets": {"Cutter": "SectionCutter", "Table": "SplitDefinition"},
+    "mysql.recovery": {"human": "rounded_size"},
     "mysql.recovery.base_backups": {"earliest": "earliest_recovery_time"},
-    "mysql.recovery.log_events": {"by_domain": "gtids_by_domain"},
-    "mysql.recovery.logs": {"broken": "incomplete_logs_error"},
-    "mysql.recovery.mysql_events": {"translated": "as_mariadb_events"},
+    "mysql.recovery.binlog.log_events": {"by_domain": "gtids_by_domain"},
+    "mysql.recovery.binlog.logs": {"broken": "incomplete_logs_error"},
+    "mysql.recovery.binlog.mysql_events": {"translated": "as_mariadb_events"},
     "mysql.recovery.replay": {"store": "store_events"},
     "mysql.recovery.route": {"utc": "format_utc"},
     "mysql.recovery.scratch_server": {
@@ -415,4 +427,10 @@ MOVED_NAMES = {
         "fit_into": "resolve_name_conflicts",
     },
     "postgresql.restore.table.load": {"Build": "TableBuild"},
+}
+
+MERGED = {
+    "mysql.comparison.command": "mysql.comparison.compare",
+    "mysql.recovery.dropped_keys": "mysql.recovery.doubts",
+    "comparison.fractions": "comparison.pairs",
 }

@@ -13,7 +13,7 @@ _WHOLE_FROM = 10
 _SHOWN = 8
 
 
-def human(size: float) -> str:
+def rounded_size(size: float) -> str:
     """Format bytes in binary units: ``1.5 MiB``, ``12 GiB``."""
     for unit in ("B", "KiB", "MiB"):
         if size < _STEP:
@@ -29,9 +29,7 @@ def _sized(size: float, unit: str) -> str:
 
 def unseen_space(needed: int) -> str:
     """Return the note for a restore's plan that a remote server's free space cannot be checked."""
-    return (
-        f"free space cannot be read over the network: the server needs {human(needed)} beside the live data"
-    )
+    return f"free space cannot be read over the network: the server needs {rounded_size(needed)} beside the live data"
 
 
 def counted(number: int, noun: str) -> str:

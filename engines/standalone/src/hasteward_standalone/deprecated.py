@@ -101,6 +101,9 @@ MOVED_NAMES = {
     "restore.files.staging": {"Arranged": "StagedDirectory", "Target": "DirectoryTarget"},
     "restore.files.swap": {"check_rights": "check_permissions", "limit": "limit_swap"},
     "restore.files.volumes": {"spread": "distribute_to_parts"},
+    "restore.mongo": {"human": "rounded_size"},
     "restore.mongo.limits": {"Scope": "RestoreScope"},
     "restore.undo": {"Keeper": "KeptDataOperations", "keeper_of": "kept_data_operations"},
 }
+
+MERGED = {"collect.discovery.patroni": "collect.discovery.local_servers"}

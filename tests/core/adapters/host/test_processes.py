@@ -17,8 +17,7 @@ from typing import Any, cast
 
 import pytest
 
-from hasteward.adapters.host.command_line import child_environment, command_line
-from hasteward.adapters.host.processes import HostProcesses
+from hasteward.adapters.host.processes import HostProcesses, child_environment, command_line
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused, RunFailed, Unproven
 from hasteward.kit.processes.orphans import end_orphans
 from hasteward.kit.processes.streaming import capture, download, stream_mark, upload

@@ -9,7 +9,7 @@ import pytest
 from nightly_site import LIVE, Site, unreadable
 
 from hasteward import Gap
-from hasteward.builtin.backup.manifest_cache import LastManifest
+from hasteward.builtin.backup.request import LastManifest
 from hasteward.builtin.copy.rules import missing_backups
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.snapshots.listing import SnapshotFilter

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hasteward.domain.capability import Capability
 from hasteward.testing import load_engine
 from hasteward_cnpg.evidence import ContainerState, Lsn
-from hasteward_cnpg.facts.capacity import MIB, human, parse_df, parse_memory, producer_limit
+from hasteward_cnpg.facts.capacity import MIB, parse_df, parse_memory, producer_limit, rounded_size
 from hasteward_cnpg.facts.names import claim_of_tablespace, next_member
 from hasteward_cnpg.facts.objects import helper_facts, parse_cluster, parse_fences, parse_pod, parse_volumes
 from hasteward_cnpg.facts.server import parse_server
@@ -56,7 +56,7 @@ def test_df_is_read_with_spaces_in_its_names() -> None:
 
 
 def test_sizes_for_people() -> None:
-    assert [human(n) for n in (0, 1023, 1536, 10 * MIB, 5000 * MIB, 9 * 1024**4)] == [
+    assert [rounded_size(n) for n in (0, 1023, 1536, 10 * MIB, 5000 * MIB, 9 * 1024**4)] == [
         "0 B",
         "1023 B",
         "1.5 KiB",

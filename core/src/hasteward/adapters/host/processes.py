@@ -10,11 +10,34 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from hasteward.adapters.files import try_lock
-from hasteward.adapters.host.command_line import child_environment, command_line
 from hasteward.adapters.host.stream import ProcessStream
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.domain.hosts.command_secrets import masked_text
+from hasteward.domain.hosts.prefix import command_line
 from hasteward.ports.host import HostRef
+
+__all__ = ["child_environment", "command_line"]
+
+#: variables that docker, podman, ssh, sudo and kubectl need; no others are passed on
+_INHERITED_NAMES = frozenset(
+    {
+        "PATH",
+        "HOME",
+        "USER",
+        "LOGNAME",
+        "SHELL",
+        "LANG",
+        "TZ",
+        "TMPDIR",
+        "XDG_RUNTIME_DIR",
+        "SSH_AUTH_SOCK",
+        "SSH_AGENT_PID",
+        "CONTAINER_HOST",
+        "CONTAINER_SSHKEY",
+        "KUBECONFIG",
+    }
+)
+_INHERITED_PREFIXES = ("LC_", "DOCKER_")
 
 
 class HostProcesses:
@@ -89,3 +112,13 @@ class HostProcesses:
             yield
         finally:
             os.close(descriptor)
+
+
+def child_environment(given: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that a child may inherit: no settings of hasteward, restic or the repository."""
+    kept = {
+        name: value
+        for name, value in given.items()
+        if name in _INHERITED_NAMES or name.startswith(_INHERITED_PREFIXES)
+    }
+    return {"PATH": os.defpath} | kept

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -12,11 +13,11 @@ from hasteward.app.output.document import Result
 from hasteward.app.output.gaps import GapData, gap_facts, gaps_data
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.app.state import StateFile
 from hasteward.app.storage.space import after_writing
-from hasteward.builtin.backup.manifest_cache import LastManifest
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
 from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -282,3 +283,20 @@ class NativeBackupRequest:
             ),
             plan=run.recorder.plan,
         )
+
+
+class LastManifest:
+    """A `ManifestCache` that holds one manifest in a state file. `key` identifies the series of backups."""
+
+    def __init__(self, *key: str) -> None:
+        self._file = StateFile("manifests", *key)
+
+    def get(self, snapshot_id: str) -> bytes | None:
+        """Return the cached manifest if it has this id, otherwise None."""
+        document = self._file.read()
+        return str(document.get("manifest")).encode() if document.get("id") == snapshot_id else None
+
+    def put(self, snapshot_id: str, manifest: bytes) -> None:
+        """Replace the cached manifest. A failure is ignored, because it only slows the next backup down."""
+        with suppress(DependencyError):
+            self._file.write({"id": snapshot_id, "manifest": manifest.decode()})

@@ -29,7 +29,6 @@ from hasteward.adapters.files import try_lock
 from hasteward.app.output.document import Result, dumps
 from hasteward.app.output.results import ErrorData
 from hasteward.app.state import state_folder, unwritable
-from hasteward.builtin.runs.progress import RunProgress, progress_in
 from hasteward.cli.catalog import installed
 from hasteward.cli.session import RECORD_VARIABLE
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, Refused
@@ -299,3 +298,34 @@ def _last_line(file: BinaryIO) -> bytes:
         position = file.seek(position - length)
         tail = file.read(length) + tail
     return tail[:-1].rpartition(b"\n")[2]
+
+
+@dataclass(frozen=True, slots=True)
+class RunProgress(Result):
+    """The bytes that the current `phase` has transferred.
+
+    `percent` is the engine's own estimate if it reports one, else the share of the expected `about` bytes.
+    Both are null if there is no estimate, or it was exceeded.
+    """
+
+    phase: str
+    done: int
+    about: int | None
+    percent: int | None
+
+
+def progress_in(lines: Sequence[Mapping[str, Any]]) -> RunProgress | None:
+    """Return the latest progress in a run's event lines, or None if its current phase has reported none."""
+    for line in reversed(lines):
+        if line.get("type") == "phase":
+            break
+        if line.get("type") == "progress":
+            phase = line["phase"]
+            done = line["done"]
+            about = line["about"]
+            if share := line.get("share"):
+                return RunProgress(phase, done, None, int(100 * share))
+            if about and done <= about:
+                return RunProgress(phase, done, about, 100 * done // about)
+            return RunProgress(phase, done, None, None)
+    return None

@@ -23,7 +23,7 @@ from hasteward_cnpg.evidence import (
     Tally,
     failed,
 )
-from hasteward_cnpg.facts.capacity import counted, human
+from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.lineage import Relation, compare
 from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_following
 
@@ -397,7 +397,7 @@ def _unknown_result(member: MemberEvidence, text: str, comparison: Comparison | 
 
 def _describe_branch(position: Position, fork: Lsn, tally: Tally) -> Branch:
     """Describe the WAL between `fork` and `position`, in which `tally` has counted the commits."""
-    size = f"{counted(tally.commits, 'commit')} in {human(position.end - fork)} of WAL"
+    size = f"{counted(tally.commits, 'commit')} in {rounded_size(position.end - fork)} of WAL"
     last = f", the last at {tally.last}" if tally.last else ""
     return Branch(f"timeline {position.timeline}: {size} after {fork}{last}", tally.commits)
 

@@ -37,7 +37,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
-from hasteward_cnpg.facts.capacity import counted, human
+from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_following
 
@@ -291,7 +291,9 @@ def _standby_health(
     if obstacle:
         return _HealthResult(Health.NOT_STREAMING, (*evidence, obstacle))
     health = Health.LAGGING if lag > lag_bytes else Health.HEALTHY
-    return _HealthResult(health, (*evidence, f"lag {human(lag)} (threshold {human(lag_bytes)})"))
+    return _HealthResult(
+        health, (*evidence, f"lag {rounded_size(lag)} (threshold {rounded_size(lag_bytes)})")
+    )
 
 
 def _lag(name: str, server: ServerFacts, primary: ServerFacts) -> int | None:

@@ -18,7 +18,7 @@ from hasteward_cnpg.analyse.authority import Standing, cluster_of
 from hasteward_cnpg.analyse.remedy import describe_full_volume
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble, failed
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
-from hasteward_cnpg.facts.capacity import MIB, human
+from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.files import segment_number
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.resources import SLOT_PREFIX
@@ -114,9 +114,7 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
     outcome = find_relief(evidence, standing, member)
     if isinstance(outcome, str):
         return replace(assessed, reason=outcome)
-    reason = (
-        f"its volume is full, and its next checkpoint frees {human(outcome.frees)} of WAL that nobody needs"
-    )
+    reason = f"its volume is full, and its next checkpoint frees {rounded_size(outcome.frees)} of WAL that nobody needs"
     if outcome.held:
         reason += f"; {outcome.held}"
     return replace(assessed, remediation=Remediation.RELIEF, reason=reason)
@@ -188,8 +186,8 @@ def find_relief(
 def _why_too_little(wal: _PrimaryWal, retention: Retention) -> str:
     """Explain why a checkpoint would remove too little WAL to free the full volume."""
     waiting = wal.facts.unarchived & set(removable_segments(wal, retention, archive=False))
-    unarchived = f"{human(len(waiting) * wal.segment_bytes)} of WAL is not archived" if waiting else ""
-    size = human(len(wal.facts.segments) * wal.segment_bytes)
+    unarchived = f"{rounded_size(len(waiting) * wal.segment_bytes)} of WAL is not archived" if waiting else ""
+    size = rounded_size(len(wal.facts.segments) * wal.segment_bytes)
     causes = "; ".join(filter(None, (_describe_retention(wal, retention), unarchived)))
     return causes or f"a checkpoint frees too little of its {size} of WAL"
 
@@ -309,7 +307,7 @@ def _describe_retention(wal: _PrimaryWal, retention: Retention) -> str:
     # a replica that connects after its WAL was removed sets its slot back to there
     slot_bytes = min(wal.end - oldest_restart, wal.segment_bytes * len(numbers))
     if kept_bytes > max(slot_bytes, wal.segment_bytes):
-        return f"{human(kept_bytes)} of WAL is kept for {retention.keep_for}"
+        return f"{rounded_size(kept_bytes)} of WAL is kept for {retention.keep_for}"
     if slot_bytes >= wal.segment_bytes:
-        return f"replication slot {slot} retains {human(slot_bytes)} of WAL"
+        return f"replication slot {slot} retains {rounded_size(slot_bytes)} of WAL"
     return ""

@@ -19,20 +19,20 @@ from hasteward import (
     Helper,
     Json,
     Known,
+    PodRef,
     Reading,
     Unread,
     attempt,
+    capture,
     helper_pod,
     why_not,
 )
 from hasteward_cnpg.analyse.authority import fork_to_compare, leader_of, reference_of
 from hasteward_cnpg.collect.capacity import capacity_of_each
 from hasteward_cnpg.collect.clusters import data_claims
-from hasteward_cnpg.collect.connections import read_connections
-from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally
+from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally, script_output
 from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.server import read_server
-from hasteward_cnpg.collect.wal import read_wal
 from hasteward_cnpg.evidence import (
     BY_HELPER,
     UNREADABLE,
@@ -46,11 +46,34 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
+from hasteward_cnpg.evidence.sessions import Connections
 from hasteward_cnpg.evidence.volumes import VolumeFacts
+from hasteward_cnpg.evidence.wal import WalFacts
+from hasteward_cnpg.facts.connections import TITLES, out_of_connections, parse_process_titles
 from hasteward_cnpg.facts.lineage import Relation
 from hasteward_cnpg.facts.logs import failed_write, last_error, login_troubles, troubles
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
+from hasteward_cnpg.facts.wal import parse_wal
 from hasteward_cnpg.resources import BOOTSTRAP_CONTAINER, CONTAINER, DATA_DIRECTORY, pod_of
+
+#: $1 data directory, if PGDATA is not set. A slot's state file is the only source while the server is down.
+WAL = r"""
+d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}
+echo "@@segments"; ls "$d/pg_wal/" || exit
+echo "@@status"; ls "$d/pg_wal/archive_status/" || exit
+echo "@@slots"
+for s in "$d"/pg_replslot/*/state; do
+  [ -f "$s" ] || continue
+  n=${s%/state}
+  echo "${n##*/}" $(od -A n -t u4 -N 16 "$s"; od -A n -t u4 -j 80 -N 4 "$s"; od -A n -t u8 -j 96 -N 8 "$s")
+done
+echo "@@special"
+for f in backup_label standby.signal recovery.signal; do [ ! -e "$d/$f" ] || echo "$f"; done
+echo "@@keep"
+[ ! -e "$d/postmaster.pid" ] ||
+  psql -XAtqw -U postgres -c "SELECT setting FROM pg_settings WHERE name = 'wal_keep_size'" 2>/dev/null
+echo "@@end"
+"""
 
 _TRIES = 3
 _DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
@@ -438,3 +461,26 @@ def file_reader(
     """
     with ExitStack() as stack:
         yield MemberFileReader(context, cluster, body, pods, stack)
+
+
+def read_wal(context: EngineContext, place: DataLocation) -> Reading[WalFacts]:
+    """Read a member's WAL segments, their archive status and its slots, whether its server runs or not."""
+    source = f"the WAL of {place.pod.name}"
+    return attempt(source, lambda: parse_wal(script_output(context, place, WAL, place.directory)))
+
+
+def read_connections(context: EngineContext, pod: PodRef, member: MemberEvidence) -> Connections | None:
+    """Count the sessions of a server that has no free connection, from its process titles.
+
+    Returns None unless the server rejected the query for that reason. All counts are 0 if the titles cannot
+    be read.
+    """
+    if not isinstance(member.server, Unread) or not out_of_connections(member.server.reason):
+        return None
+    unknown = Connections(limit=0, reserved=0, used=0)
+    try:
+        answer = capture(context, pod, ["env", "LC_ALL=C", "sh", "-c", TITLES])
+    except HastewardError:
+        return unknown
+    titles = answer.stdout.decode("utf-8", "replace").splitlines()
+    return parse_process_titles(titles) or unknown

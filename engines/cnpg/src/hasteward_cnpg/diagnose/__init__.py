@@ -49,7 +49,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
-from hasteward_cnpg.facts.capacity import human
+from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.resources import RECONCILIATION
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
@@ -312,7 +312,7 @@ def _restore_leftover_findings(
         return ()
     diagnoses = []
     for database in primary.server.value.databases:
-        size = "size not read" if database.size is None else human(database.size)
+        size = "size not read" if database.size is None else rounded_size(database.size)
         description = f"database {database.name} ({size})"
         if database.name.startswith(OLD_PREFIX):
             diagnoses.append(_kept_database_finding(cluster, primary.name, database, description))

@@ -11,7 +11,7 @@ from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.space import cannot_grow
 from hasteward_cnpg.evidence import Evidence, ServerFacts
-from hasteward_cnpg.facts.capacity import MIB, human
+from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
@@ -60,8 +60,8 @@ def check_capacity(
             remedy = commands.enlarge(cluster, cluster_of(evidence), "storage", fullest)
         return Check(
             "capacity",
-            f"{fullest} has {human(free_bytes[fullest])} free, but a restore of everything needs"
-            f" {human(needed_bytes)} beside the live data",
+            f"{fullest} has {rounded_size(free_bytes[fullest])} free, but a restore of everything needs"
+            f" {rounded_size(needed_bytes)} beside the live data",
             CheckStatus.WARNING,
             remedy,
         )
@@ -70,7 +70,8 @@ def check_capacity(
         return Check("capacity", "; ".join(read_failures), CheckStatus.SKIPPED)
     return Check(
         "capacity",
-        f"every member has space for a restore of everything beside the live data ({human(needed_bytes)})",
+        "every member has space for a restore of everything beside the live data"
+        f" ({rounded_size(needed_bytes)})",
     )
 
 

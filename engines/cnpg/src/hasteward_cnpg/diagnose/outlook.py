@@ -14,7 +14,7 @@ from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import space_advice
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Slot, Trouble
 from hasteward_cnpg.evidence.volumes import VolumeFacts
-from hasteward_cnpg.facts.capacity import counted, human, nearly_full
+from hasteward_cnpg.facts.capacity import counted, nearly_full, rounded_size
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -66,7 +66,7 @@ def _wal_volume(member: MemberEvidence) -> VolumeFacts | None:
 
 
 def _describe_free_space(volume: VolumeFacts) -> str:
-    return f"{human(volume.free)} of {human(volume.size)} free"
+    return f"{rounded_size(volume.free)} of {rounded_size(volume.size)} free"
 
 
 def _archive_findings(
@@ -173,7 +173,7 @@ class _RetainedWal:
     def __str__(self) -> str:
         volume = _wal_volume(self.member)
         free_space = f", {_describe_free_space(volume)}" if volume else ""
-        return f"{self.member.name}: {human(self.size)} retained{free_space}"
+        return f"{self.member.name}: {rounded_size(self.size)} retained{free_space}"
 
 
 def _retained_wal_by_slot(facts: ClusterFacts, evidence: Evidence) -> dict[str, list[_RetainedWal]]:
@@ -214,7 +214,8 @@ def _slot_findings(
         yield Diagnosis(
             "cnpg-slot-fills-volume",
             worst.severity,
-            f"slot {worst.slot.name} retains {human(worst.size)} of WAL on {worst.member.name}{full_note}",
+            f"slot {worst.slot.name} retains {rounded_size(worst.size)} of WAL on"
+            f" {worst.member.name}{full_note}",
             (*owner_lines, str(original), *copy_lines),
             remedy,
             worst.member.name,

@@ -24,7 +24,7 @@ from hasteward import (
 from hasteward_cnpg.analyse import Analysis, Uncertainty
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.evidence import Evidence, ServerFacts
-from hasteward_cnpg.facts.capacity import LEAST_MEMORY, human, producer_limit
+from hasteward_cnpg.facts.capacity import LEAST_MEMORY, producer_limit, rounded_size
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.gaps import ARCHIVE_SECONDS, stale
 from hasteward_sql.postgresql.collect.capacity import free_memory
@@ -76,7 +76,7 @@ def choose(
             continue
         free = _read_free_memory(context, cluster, assessment.member)
         if isinstance(free, Known) and free.value < LEAST_MEMORY:
-            skipped.append(f"{assessment.member} has only {human(free.value)} of memory free")
+            skipped.append(f"{assessment.member} has only {rounded_size(free.value)} of memory free")
             continue
         why = (
             _DESIGNATED if assessment.member == analysis.designated else "a replica that streams without lag"

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from hasteward_cnpg.evidence.volumes import VolumeFacts
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.postgresql.facts.capacity import (
     LEAST_MEMORY,
     MIB,
@@ -22,12 +22,12 @@ __all__ = [
     "Volume",
     "counted",
     "declared",
-    "human",
     "nearly_full",
     "parse_df",
     "parse_memory",
     "parse_volume_facts",
     "producer_limit",
+    "rounded_size",
 ]
 
 

@@ -10,7 +10,7 @@ from hasteward import ClusterRef, Manifest, Plan, Reversal, Step
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.resources import SUPERUSER
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 
 #: the pod's empty directory and its layout
 ROOM: Final = "/scratch"
@@ -141,7 +141,7 @@ def original_location(location: str, tablespaces: Mapping[str, str]) -> str:
 
 def extract_plan(cluster: ClusterRef, capture: Captured, snapshot: str, image: str, pod: str) -> Plan:
     """Return the plan for turning the captured files of a member into a dump, in a scratch pod."""
-    volume_size = human(space_for(capture))
+    volume_size = rounded_size(space_for(capture))
     end = f"to {capture.end} on timeline {capture.timeline}" if capture.end else "to the end of its WAL"
     return Plan(
         title=f"make a dump of the files of {capture.member} in snapshot {snapshot[:8]}",

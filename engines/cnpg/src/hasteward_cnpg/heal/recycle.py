@@ -22,7 +22,7 @@ from hasteward_cnpg.capture.wal import save_wal
 from hasteward_cnpg.collect import read_cluster
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import Lsn
-from hasteward_cnpg.facts.capacity import human
+from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.facts.files import segment_name
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS, MARK_SAVED, REMOVE_OLDER
@@ -164,7 +164,7 @@ class Recycle(BaseStep):
         _run_sql(context, pod, "CHECKPOINT")
         free = _free_bytes(context, pod)
         segment_bytes = read_server(short(context), pod).segment_bytes
-        return "" if free >= segment_bytes else f"{human(free)} free"
+        return "" if free >= segment_bytes else f"{rounded_size(free)} free"
 
 
 class DropSlotCopies(BaseStep):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hasteward import ClusterRef, Plan, Step
-from hasteward_cnpg.facts.capacity import human
+from hasteward_cnpg.facts.capacity import rounded_size
 
 
 def dump_plan(
@@ -25,9 +25,11 @@ def dump_plan(
     total = sum(size for _, size in databases)
     steps = [
         Step(f"read roles, memberships and tablespaces from {member} ({why})"),
-        *(Step(f"dump database {name} (about {human(size)} on disk)") for name, size in databases),
+        *(Step(f"dump database {name} (about {rounded_size(size)} on disk)") for name, size in databases),
     ]
-    notes = [f"about {human(total)} on disk in {len(databases)} databases; nothing is written in the pod"]
+    notes = [
+        f"about {rounded_size(total)} on disk in {len(databases)} databases; nothing is written in the pod"
+    ]
     if excluded:
         notes.append(f"not dumped: {', '.join(excluded)} (closed to connections, or left by a restore)")
     if doubt:

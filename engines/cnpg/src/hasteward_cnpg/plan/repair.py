@@ -32,7 +32,7 @@ from hasteward_cnpg.analyse.remedy import is_lost, is_streaming
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import space_advice
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
-from hasteward_cnpg.facts.capacity import human
+from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
@@ -347,4 +347,4 @@ class _RepairPlanner(BasePlanner):
         clone_bytes = sum(size or 0 for size in sizes)
         if None in sizes or free.data < clone_bytes + _SPARE_BYTES or free.wal < _SPARE_BYTES:
             return ""
-        return f"{human(free.data)} free"
+        return f"{rounded_size(free.data)} free"

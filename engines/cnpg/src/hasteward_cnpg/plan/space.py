@@ -31,7 +31,7 @@ from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.analyse.space import Relief, blocking_replicas, find_relief
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, Trouble
-from hasteward_cnpg.facts.capacity import MIB, human
+from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
 from hasteward_cnpg.plan.acts import StepKind, VolumePlanner
@@ -197,7 +197,7 @@ def _stopped_primary_steps(
         "run": inputs.run,
     }
     claim = _spare_claim_manifest(cluster, inputs, member)
-    size = human(int(claim["spec"]["resources"]["requests"]["storage"]))
+    size = rounded_size(int(claim["spec"]["resources"]["requests"]["storage"]))
     helper = place.helper()
     mount = Mount(claim["metadata"]["name"], SPARE_MOUNT, read_only=False)
     pod = manifest(cluster.namespace, replace(helper, mounts=(*helper.mounts, mount)), inputs.run)
@@ -257,7 +257,7 @@ def _checkpoint_steps(member: MemberEvidence, remedy: Relief, args: dict[str, st
     args = args | _retention_arguments(member, remedy)
     text = (
         f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"
-        f" {human(remedy.frees)} of WAL"
+        f" {rounded_size(remedy.frees)} of WAL"
     )
     if not remedy.retention.dropped:
         return (Act(checkpoint, checkpoint, name, f"{text} that nobody needs", Reversal.REVERSIBLE, args),)

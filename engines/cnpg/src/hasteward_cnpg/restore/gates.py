@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from hasteward import ClusterRef, EngineContext, Known, Refused, short
 from hasteward_cnpg.analyse import Analysis, Uncertainty
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
-from hasteward_cnpg.facts.capacity import human
+from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.resources import DATA_DIRECTORY, pod_of
 from hasteward_sql.postgresql.collect.capacity import volumes_each
 from hasteward_sql.postgresql.restore.gates import space_needed
@@ -107,7 +107,8 @@ def check_space(
             _require_free_space(member.name, wal.free, wal_needed, "WAL")
             if wal.free < data_needed:
                 notes.append(
-                    f"the WAL volume of {member.name} has {human(wal.free)} free; watch it during the restore"
+                    f"the WAL volume of {member.name} has {rounded_size(wal.free)} free; watch it"
+                    " during the restore"
                 )
     return notes
 
@@ -125,7 +126,8 @@ def _require_free_space(member: str, free: int, need: int, volume: str) -> None:
     if free < need:
         field = "storage" if volume == "data" else "walStorage"
         raise Refused(
-            f"{member} has {human(free)} free on its {volume} volume; the restore needs {human(need)}"
+            f"{member} has {rounded_size(free)} free on its {volume} volume; the restore needs"
+            f" {rounded_size(need)}"
             " beside the live data",
             hint=f"enlarge spec.{field}.size of the Cluster, or restore fewer databases",
             code="restore.space",

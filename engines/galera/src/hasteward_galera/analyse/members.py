@@ -27,7 +27,7 @@ from hasteward_galera.analyse.remedy import remedy_of
 from hasteward_galera.analyse.space import waits_for_space
 from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
-from hasteward_galera.facts.formatting import counted, human, listed
+from hasteward_galera.facts.formatting import counted, listed, rounded_size
 
 #: a server with more write-sets to apply than this is lagging
 LAG_SETS = 1000
@@ -311,7 +311,7 @@ def _disk_evidence(member: MemberEvidence) -> tuple[str, ...]:
     """Return the report's line about the member's free space, or () if it was not measured."""
     match member.volume:
         case Known(volume):
-            return (f"{human(volume.free)} of {human(volume.size)} free on its volume",)
+            return (f"{rounded_size(volume.free)} of {rounded_size(volume.size)} free on its volume",)
         case Absent() | Unread():
             return ()
 

@@ -31,7 +31,7 @@ from hasteward_galera.diagnose.commands import logs_command, sql_command
 from hasteward_galera.diagnose.login import about_login, refuses_login
 from hasteward_galera.diagnose.rebuild import await_operator, rebuild
 from hasteward_galera.evidence import ReplicationEvidence, ReplicationMember
-from hasteward_galera.facts.formatting import counted, human, listed
+from hasteward_galera.facts.formatting import counted, listed, rounded_size
 from hasteward_galera.facts.replication import needs_rebuild
 from hasteward_galera.resources import claim_of
 
@@ -161,7 +161,7 @@ def _about_volume(
             "replication-disk",
             Severity.CRITICAL if full else Severity.WARNING,
             f"the volume of {name} is {'full' if full else 'almost full'}",
-            (f"{human(volume.free)} of {human(volume.size)} free{inodes}",),
+            (f"{rounded_size(volume.free)} of {rounded_size(volume.size)} free{inodes}",),
             _describe_command(cluster, "pvc", claim_of(name)),
             name,
         )

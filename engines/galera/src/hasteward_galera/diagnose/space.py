@@ -14,7 +14,7 @@ from hasteward_galera.diagnose.commands import (
     repair_command_for,
 )
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
-from hasteward_galera.facts.formatting import human, size_of
+from hasteward_galera.facts.formatting import rounded_size, size_of
 from hasteward_galera.resources import claim_of, config_claim_of
 from hasteward_sql.formatting import doubled
 
@@ -36,7 +36,7 @@ def about_volume(
     detail = "its log ends with the error of a full disk"
     if volume is not None:
         finding_id = "galera-disk"
-        detail = f"{human(volume.free)} of {human(volume.size)} free on its volume"
+        detail = f"{rounded_size(volume.free)} of {rounded_size(volume.size)} free on its volume"
         detail += ", but no inode" if volume.no_inodes else ""
     severity = Severity.WARNING
     summary = f"the volume of {name} is almost full"

@@ -29,7 +29,7 @@ from hasteward_galera.extract.server import DATA, start_on_files
 from hasteward_galera.extract.settings import read_settings
 from hasteward_galera.resources import CAPTURE_FILE, CONTAINER, SCRATCH
 from hasteward_sql import mysql
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 
 #: space beside the files: a new redo log, temporary tables, file system overhead
 _SPARE_BYTES = 1024**3
@@ -75,7 +75,7 @@ def _scratch_pod(context: EngineContext, cluster: ClusterRef, manifest: Manifest
 
 def _plan(cluster: ClusterRef, source: RestoreSource, helper: Helper) -> Plan:
     """Return the plan of the extraction, for the user to approve."""
-    space = human(helper.scratch[0].size)
+    space = rounded_size(helper.scratch[0].size)
     create = f"create pod {helper.name} in {cluster.namespace} from {helper.image}, with a volume of {space}"
     return Plan(
         title=f"make a dump of the files of {source.manifest.member} in snapshot {source.snapshot_id[:8]}",

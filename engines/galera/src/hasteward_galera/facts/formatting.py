@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hasteward_sql.formatting import counted, human, size_of
+from hasteward_sql.formatting import counted, rounded_size, size_of
 
-__all__ = ["counted", "human", "listed", "size_of"]
+__all__ = ["counted", "listed", "rounded_size", "size_of"]
 
 
 def listed(names: Iterable[str]) -> str:

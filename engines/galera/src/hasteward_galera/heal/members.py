@@ -10,7 +10,7 @@ from hasteward_galera.analyse import components, has_no_socket, possible_writers
 from hasteward_galera.analyse.members import with_cause
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, MemberEvidence
-from hasteward_galera.facts.formatting import counted, human, listed
+from hasteward_galera.facts.formatting import counted, listed, rounded_size
 
 
 def read_now(context: EngineContext, cluster: ClusterRef) -> Evidence:
@@ -83,6 +83,6 @@ def _why_silent(member: MemberEvidence) -> str:
     if has_no_socket(member):
         progress = ""
         if isinstance(member.volume, Known):
-            progress = f", {human(member.volume.value.used)} are on its volume"
+            progress = f", {rounded_size(member.volume.value.used)} are on its volume"
         return f"it receives its data or waits for the others{progress}"
     return member.server.reason if isinstance(member.server, Unread) else "its server does not answer"

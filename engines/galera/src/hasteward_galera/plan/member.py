@@ -25,7 +25,7 @@ from hasteward import (
 from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
 from hasteward_galera.analyse.components import is_serving, members_by_load
 from hasteward_galera.evidence import Evidence, MemberEvidence
-from hasteward_galera.facts.formatting import human
+from hasteward_galera.facts.formatting import rounded_size
 from hasteward_galera.facts.helpers import (
     RECOVERY_SCRATCH,
     as_argument,
@@ -304,7 +304,7 @@ class _MemberPlan:
     def _space_beside_old_data(self) -> str:
         """Return the free space as text if the donor's data is known to fit beside the old data, else ""."""
         free = self.member.volume.value.free if isinstance(self.member.volume, Known) else 0
-        return human(free) if fits(self.evidence.member(self.others[0]), free) else ""
+        return rounded_size(free) if fits(self.evidence.member(self.others[0]), free) else ""
 
     def _join_only(self, aside: str) -> Act:
         """Plan to configure the member so that it joins from the best donor and cannot bootstrap.

@@ -9,7 +9,7 @@ from hasteward_galera.analyse import Analysis, Component
 from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.facts.formatting import human, listed
+from hasteward_galera.facts.formatting import listed, rounded_size
 from hasteward_sql.mysql.restore.server.checks import entries_of
 
 #: the free space that a restore needs, as a multiple of the size of its schemas
@@ -117,14 +117,14 @@ def check_space(
             if options.force:
                 continue
             raise Refused(
-                f"the free space of {name} could not be read, and {human(needed)} are needed",
+                f"the free space of {name} could not be read, and {rounded_size(needed)} are needed",
                 hint=f"hasteward triage {cluster.flags}   (--force restores without this check)",
                 code="restore.space_unread",
             )
         if member.volume.value.free < needed:
             raise Refused(
-                f"{name} has {human(member.volume.value.free)} free, and the restored schemas need"
-                f" {human(needed)} beside the live ones",
+                f"{name} has {rounded_size(member.volume.value.free)} free, and the restored schemas need"
+                f" {rounded_size(needed)} beside the live ones",
                 hint="free some space, or restore one schema: --database NAME",
                 code="restore.space",
             )

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
 from hasteward import TableNote
-from hasteward_sql.comparison.fractions import added_zeros
 from hasteward_sql.comparison.tables import NULL, SEPARATOR, Column, ForeignKey, Table
+
+#: PostgreSQL's times are dumped without zeros. They do not match, because their types end in "time zone".
+_FIXED_DIGITS = re.compile(
+    r"(?P<kind>decimal|numeric|datetime|timestamp|time)(?:\((?:\d+,)?(?P<digits>\d+)\))?(?: unsigned)?"
+)
 
 _BY_HAND = "get a copy with `restore --table --as`, and merge by hand"
 
@@ -144,3 +149,19 @@ class TablePair:
 
     def _type_change(self, name: str) -> str:
         return f"{name} ({self.older.column(name).type}, now {self.newer.column(name).type})"
+
+
+def added_zeros(old: Column, new: Column) -> bytes:
+    """Return what a dump of the new type appends to a value of the old type; empty for any other change."""
+    old_type = _FIXED_DIGITS.fullmatch(old.type)
+    new_type = _FIXED_DIGITS.fullmatch(new.type)
+    if old_type is None or new_type is None or old_type["kind"] != new_type["kind"]:
+        return b""
+    if old.type == "numeric":
+        return b""  # each value had its own number of digits
+    old_digits = int(old_type["digits"] or 0)
+    new_digits = int(new_type["digits"] or 0)
+    if new_digits <= old_digits:
+        return b""
+    point = b"" if old_digits else b"."
+    return point + b"0" * (new_digits - old_digits)

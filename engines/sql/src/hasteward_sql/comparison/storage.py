@@ -12,7 +12,7 @@ from itertools import count
 from typing import Final
 
 from hasteward import DependencyError
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 
 MORE_SPACE: Final = "set TMPDIR to a folder with space for three plain dumps of the database"
 #: /tmp is often in memory
@@ -67,7 +67,7 @@ class Storage:
         if self._limit is not None:
             capacity = min(capacity, self._limit)
         if (pages - free_pages) * _PAGE + size > capacity:
-            room = human(max(capacity, 0))
+            room = rounded_size(max(capacity, 0))
             raise NoSpace(f"too little temporary space: {self._folder} has room for {room}")
 
     def write(self, statement: str, records: Iterable[Record]) -> int:

@@ -15,7 +15,7 @@ from hasteward import (
     Step,
     Warned,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
 from hasteward_sql.postgresql.collect.replica import read_replay, unlogged_tables
@@ -103,7 +103,9 @@ def _plan(cluster: ClusterRef, server: Server, databases: Choice) -> Plan:
     steps = [
         Step(f"read roles, {'their passwords, ' if server.superuser else ''}memberships and tablespaces")
     ]
-    steps += [Step(f"dump database {name} (about {human(size)} on disk)") for name, size in databases.sizes]
+    steps += [
+        Step(f"dump database {name} (about {rounded_size(size)} on disk)") for name, size in databases.sizes
+    ]
     notes = ["each database is consistent in itself; they are not dumped at the same moment"]
     if databases.excluded:
         notes.append(f"not dumped: {', '.join(databases.excluded)} (closed, or left by a restore)")

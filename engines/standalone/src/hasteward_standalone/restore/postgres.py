@@ -15,7 +15,7 @@ from hasteward import (
     RestoreSource,
     RunFailed,
 )
-from hasteward_sql.formatting import human, unseen_space
+from hasteward_sql.formatting import rounded_size, unseen_space
 from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.capacity import volumes
 from hasteward_sql.postgresql.collect.role import read_role
@@ -139,14 +139,15 @@ def _check_space(
     if shared:
         return []
     _require_free_space(wal.free, wal_needed, f"{server.directory}/pg_wal")
-    watched = f"the WAL volume has {human(wal.free)} free; watch it during the restore"
+    watched = f"the WAL volume has {rounded_size(wal.free)} free; watch it during the restore"
     return [watched] if wal.free < data_needed else []
 
 
 def _require_free_space(free: int, need: int, where: str) -> None:
     if free < need:
         raise Refused(
-            f"{where} has {human(free)} free; the restore needs {human(need)} beside the live data",
+            f"{where} has {rounded_size(free)} free; the restore needs {rounded_size(need)}"
+            " beside the live data",
             hint="free some space there, or restore fewer databases",
             code="restore.space",
         )

@@ -7,8 +7,7 @@ from pathlib import Path
 import pytest
 from command_lines import BY_NAME
 
-from hasteward.config.file import read
-from hasteward.config.lines import line_of
+from hasteward.config.file import line_of, read
 from hasteward.config.resolve import Origin
 from hasteward.config.tables import Table, tables
 from hasteward.domain.errors import InvalidInput

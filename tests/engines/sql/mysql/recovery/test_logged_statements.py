@@ -2,7 +2,7 @@
 
 import pytest
 
-from hasteward_sql.mysql.recovery.statements import effects, outline
+from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    PodRef,
     RestoreSource,
     RowComparison,
     Selection,
@@ -18,7 +19,6 @@ from hasteward import (
 from hasteward_sql.comparison.compare import compare_rows
 from hasteward_sql.comparison.tables import TableName
 from hasteward_sql.mysql.collect.client import Server
-from hasteward_sql.mysql.comparison.command import client_command
 from hasteward_sql.mysql.comparison.dialect import MysqlDialect
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
@@ -52,3 +52,24 @@ def without_position(server: Server) -> Server:
 
 def _no_live_dump(_sink: DumpSink, _without_rows: Sequence[TableName]) -> NoReturn:
     raise AssertionError("two backups are compared without a server")
+
+
+def client_command(server: Server) -> list[str]:
+    """A client that reads statements from its standard input, in the place where our own clients run."""
+    place = server.place
+    if isinstance(place, PodRef):
+        prefix = ["kubectl", "exec", "-i", "-n", place.namespace, place.name, "-c", place.container, "--"]
+    else:
+        prefix = list(place.shown_prefix)
+    client = [server.client, *server.connection()]
+    if not server.password:
+        return [*prefix, *client]
+    # Behind ssh and in a container, the client has no terminal on which to ask for the password.
+    if "ssh" in prefix:
+        return [*prefix, *client]
+    if "exec" not in prefix:
+        return [*prefix, *client, "--password"]
+    name = "ROOT_PASSWORD" if server.user == "root" else "PASSWORD"
+    from_file = f'$(cat "${{MARIADB_{name}_FILE:-${{MYSQL_{name}_FILE:-/dev/null}}}}")'
+    password = f"${{MARIADB_{name}:-${{MYSQL_{name}:-{from_file}}}}}"
+    return [*prefix, "sh", "-c", f'MYSQL_PWD={password} exec "$0" "$@"', *client]

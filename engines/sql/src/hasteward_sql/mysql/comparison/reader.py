@@ -18,9 +18,9 @@ from hasteward_sql.mysql.dump.definitions import trigger_tables
 from hasteward_sql.mysql.facts.manifest import Catalog, tables_without_rows
 from hasteward_sql.mysql.facts.program_rewrite import statements
 from hasteward_sql.mysql.facts.scanner import Scanner, Unit, UnitKind, created_table, insert_target
-from hasteward_sql.mysql.recovery.programs import StoredPrograms
-from hasteward_sql.mysql.recovery.table_access import ObjectName, TableAccess
-from hasteward_sql.mysql.recovery.table_changes import normalised
+from hasteward_sql.mysql.recovery.parsing.programs import StoredPrograms
+from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName, TableAccess
+from hasteward_sql.mysql.recovery.parsing.table_changes import normalised
 from hasteward_sql.mysql.restore.counters.number_feeds import feeds_of_programs
 
 #: the pieces of a larger block no longer fit into the processor's cache

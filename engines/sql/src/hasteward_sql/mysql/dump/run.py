@@ -22,7 +22,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql import SIZED
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.mysql.collect.accounts import untouched_accounts
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema
 from hasteward_sql.mysql.collect.client import Server
@@ -120,7 +120,9 @@ def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:
     steps = []
     if server.sees_accounts:
         steps.append(Step("write the statements that make the accounts, roles and grants"))
-    steps += [Step(f"dump schema {name} ({human(schema.size)})") for name, schema in source.schemas.items()]
+    steps += [
+        Step(f"dump schema {name} ({rounded_size(schema.size)})") for name, schema in source.schemas.items()
+    ]
     reason = why_separately(server, source)
     notes = [f"each schema in its own transaction: {reason}" if reason else "all schemas in one transaction"]
     notes += [f"without their rows in {name}: {', '.join(tables)}" for name, tables in source.empty.items()]

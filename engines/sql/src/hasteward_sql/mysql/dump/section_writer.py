@@ -25,7 +25,7 @@ from hasteward import (
     end_orphans,
     some_of,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 from hasteward_sql.mysql.collect.catalog import (
     PUBLIC,
     Account,
@@ -293,7 +293,7 @@ def _dump_to_memory(context: EngineContext, server: Server, options: list[str], 
 
     def keep(data: bytes | memoryview) -> None:
         if len(output) + len(data) > _MAX_BYTES_IN_MEMORY:
-            raise Unproven(f"{what} are more than {human(_MAX_BYTES_IN_MEMORY)}")
+            raise Unproven(f"{what} are more than {rounded_size(_MAX_BYTES_IN_MEMORY)}")
         output.extend(data)
 
     argv, feed = dump_command(server, options)

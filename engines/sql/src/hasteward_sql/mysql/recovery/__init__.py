@@ -37,7 +37,7 @@ from hasteward import (
     scratch_folder,
     some_of,
 )
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.mysql.collect.binlog_status import OLDEST
 from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server
@@ -52,10 +52,10 @@ from hasteward_sql.mysql.recovery.base_choice import (
     revised_route,
     selected_doubts,
 )
+from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.binlog.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.initial_doubts import read_start
-from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
-from hasteward_sql.mysql.recovery.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.replay import replay, store_events
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
 from hasteward_sql.mysql.recovery.scratch_server import (
@@ -137,7 +137,7 @@ def recover(
     last = f", up to {route.gtid} of {format_utc(route.time)}" if route.gtid else ""
     steps = (
         Step(
-            f"start a scratch {server.flavour} on {_scratch_host(server)} ({human(needed_bytes)})",
+            f"start a scratch {server.flavour} on {_scratch_host(server)} ({rounded_size(needed_bytes)})",
             Reversal.REVERSIBLE,
         ),
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),

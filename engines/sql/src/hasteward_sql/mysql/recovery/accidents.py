@@ -11,11 +11,17 @@ from hasteward import EngineContext, LoggedChange, Warned
 from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.views import OUR_DROP
-from hasteward_sql.mysql.recovery.log_events import ROWS, STATEMENTS, TABLE_ID_SIZE, TABLE_MAP, LogEvent
-from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.binlog.log_events import (
+    ROWS,
+    STATEMENTS,
+    TABLE_ID_SIZE,
+    TABLE_MAP,
+    LogEvent,
+)
+from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.binlog.row_counts import count_rows, mapped_table
+from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
-from hasteward_sql.mysql.recovery.row_counts import count_rows, mapped_table
-from hasteward_sql.mysql.recovery.statements import effects, outline
 
 #: A form is the hash of a statement without its values. One that occurs this often is application traffic.
 _ROUTINE_COUNT = 5

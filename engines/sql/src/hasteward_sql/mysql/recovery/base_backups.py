@@ -11,9 +11,9 @@ from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, Restor
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.identity import read_identifiers
 from hasteward_sql.mysql.facts.manifest import ServerTime, catalog_of, has_position, position_of
-from hasteward_sql.mysql.recovery.log_events import gtids_by_domain
-from hasteward_sql.mysql.recovery.logs import BinaryLogs
-from hasteward_sql.mysql.recovery.mysql_events import precedes
+from hasteward_sql.mysql.recovery.binlog.log_events import gtids_by_domain
+from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
+from hasteward_sql.mysql.recovery.binlog.mysql_events import precedes
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 
 #: A smaller difference between two clocks cannot be told from the time that a query takes.

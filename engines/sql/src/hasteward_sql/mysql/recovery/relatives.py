@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
-from hasteward_sql.mysql.recovery.table_access import ObjectName
+from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 
 
 def doubted_relatives(

@@ -13,7 +13,7 @@ from itertools import chain
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.quoting import account, encoded, text_literal
-from hasteward_sql.mysql.recovery.log_events import (
+from hasteward_sql.mysql.recovery.binlog.log_events import (
     MAGIC,
     QUERY,
     ROWS,
@@ -23,8 +23,8 @@ from hasteward_sql.mysql.recovery.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.logs import incomplete_logs_error, log_program
-from hasteward_sql.mysql.recovery.mysql_replay import replayable
+from hasteward_sql.mysql.recovery.binlog.logs import incomplete_logs_error, log_program
+from hasteward_sql.mysql.recovery.binlog.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 

@@ -14,8 +14,7 @@ from hasteward import RecoveryTarget, Refused
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX, is_ours
 from hasteward_sql.mysql.facts.manifest import DoubtEntry
-from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
-from hasteward_sql.mysql.recovery.log_events import (
+from hasteward_sql.mysql.recovery.binlog.log_events import (
     FORMAT,
     GTID,
     INCIDENT,
@@ -29,10 +28,11 @@ from hasteward_sql.mysql.recovery.log_events import (
     XID,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.logs import incomplete_logs_error
-from hasteward_sql.mysql.recovery.row_counts import mapped_table
-from hasteward_sql.mysql.recovery.statements import effects, outline
-from hasteward_sql.mysql.recovery.table_access import ObjectName
+from hasteward_sql.mysql.recovery.binlog.logs import incomplete_logs_error
+from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
+from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
+from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
+from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 
 #: events after the stop that are searched for earlier times
 _AHEAD = 10_000

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from hasteward import SkippedObject
 from hasteward_sql.mysql.facts.manifest import LackingEntry
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
-from hasteward_sql.mysql.recovery.table_access import ObjectName, TableAccess
+from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName, TableAccess
 
 
 def doubt_owners(tracker: DoubtTracker, skipped_objects: Iterable[SkippedObject]) -> None:

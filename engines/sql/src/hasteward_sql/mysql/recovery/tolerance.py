@@ -10,8 +10,7 @@ import re
 from dataclasses import dataclass, field
 
 from hasteward_sql.mysql.collect.client import Flavour
-from hasteward_sql.mysql.recovery.doubts import DoubtTracker
-from hasteward_sql.mysql.recovery.log_events import (
+from hasteward_sql.mysql.recovery.binlog.log_events import (
     GTID,
     LOAD,
     QUERY,
@@ -22,7 +21,8 @@ from hasteward_sql.mysql.recovery.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.row_counts import mapped_table
+from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
+from hasteward_sql.mysql.recovery.doubts import DoubtTracker
 
 _MODE = {Flavour.MARIADB: b"SET GLOBAL slave_exec_mode = ", Flavour.MYSQL: b"SET SESSION rbr_exec_mode = "}
 #: what precedes the text of a statement that has no schema and no variables of a session

@@ -35,7 +35,7 @@ from hasteward import (
     scratch_command,
     scratch_folder,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 from hasteward_sql.postgresql.collect.client import Login, run_script
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
@@ -105,7 +105,8 @@ def recover(
     setup = read_setup(context, live.stanza.place, server, options.scratch)
     steps = (
         Step(
-            f"restore base backup {backup.name} ({human(backup.size)}, ended {in_utc(backup.ended)}) of"
+            f"restore base backup {backup.name} ({rounded_size(backup.size)}, ended"
+            f" {in_utc(backup.ended)}) of"
             f" {live.stanza} into a scratch folder in {live.host}"
         ),
         Step("if the archive ends too early, commit empty transactions and switch to a new WAL segment"),

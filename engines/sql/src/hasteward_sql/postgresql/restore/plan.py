@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from hasteward import Plan, Reversal, Step
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, rounded_size
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,4 +153,4 @@ def describe_replaced(item: Replacement, live: DatabaseUsage, *, keep_old: bool)
     """Describe a replaced database, and whether it is kept, for the plan's list of data at stake."""
     fate = f"kept as {item.old_name}" if keep_old else "DROPPED, not kept"
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
-    return f"database {item.name} ({human(live.size)}{open_now}) as it is now; {fate}"
+    return f"database {item.name} ({rounded_size(live.size)}{open_now}) as it is now; {fate}"

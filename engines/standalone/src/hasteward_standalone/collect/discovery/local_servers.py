@@ -10,6 +10,7 @@ import platform
 import pwd
 import re
 import shutil
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -19,9 +20,11 @@ from pathlib import Path
 
 from hasteward import LocalCluster, Value
 from hasteward_standalone.collect.connection.variables import options_in
-from hasteward_standalone.collect.discovery.patroni import as_patroni_member
 from hasteward_standalone.facts.members import parse_hosts
 from hasteward_standalone.resources import LAYOUTS, DbType
+
+#: Patroni passes its scope on the server's command line, which postmaster.opts records
+_SCOPE = re.compile(r'"--cluster_name=([^"]+)"')
 
 #: a line of /proc/net/unix with the flag of a listening socket, and its path
 _LISTENING = re.compile(r"^\S+ \S+ \S+ 00010000 \S+ \S+ +\d+ (/.*)$", re.MULTILINE)
@@ -174,3 +177,28 @@ def _server_at(socket: Path, owner: str) -> LocalCluster | None:
         options = {"db_type": DbType.MONGO.value, "db_host": "127.0.0.1", "db_port": port}
         return LocalCluster(f"mongodb-{port}".removesuffix("-27017"), f"MongoDB on port {port}", options)
     return None
+
+
+def as_patroni_member(server: LocalCluster, socket: Path) -> LocalCluster:
+    """If Patroni runs the server, return it with the names that all members share; otherwise unchanged.
+
+    Unrelated clusters often have the same scope, so the namespace ends like the system identifier.
+    """
+    try:
+        lock_lines = Path(f"{socket}.lock").read_text(encoding="utf-8", errors="replace").splitlines()
+        data = Path(lock_lines[1])
+        if not (data / "patroni.dynamic.json").exists():
+            return server
+        scope = _SCOPE.search((data / "postmaster.opts").read_text(encoding="utf-8", errors="replace"))
+        system_id = int.from_bytes((data / "global/pg_control").read_bytes()[:8], sys.byteorder)
+    except (OSError, IndexError):
+        return server
+    if scope is None:
+        return server
+    return replace(
+        server,
+        name=scope[1],
+        namespace=f"patroni-{str(system_id)[-6:]}",
+        about=f"{server.about}, a member of the Patroni cluster {scope[1]}",
+        options={**server.options, "primary_only": True},
+    )

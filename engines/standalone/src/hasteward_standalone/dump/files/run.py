@@ -37,7 +37,7 @@ from hasteward import (
     scratch_folder,
     some_of,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 from hasteward_standalone.collect.files import sqlite
 from hasteward_standalone.collect.files.acl import acl_owners
 from hasteward_standalone.collect.files.backup import EMPTY, FILES, SQLITE
@@ -380,7 +380,7 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
     steps = []
     databases = []
     for folder in folders:
-        size = "empty" if folder.is_empty else human(folder.size)
+        size = "empty" if folder.is_empty else rounded_size(folder.size)
         steps.append(Step(f"save {folder.name} ({size})"))
         databases += [printable_name(f"{folder.name}/{path}") for path in folder.databases]
     if databases:

@@ -33,7 +33,7 @@ from hasteward import (
     outdated,
     some_of,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import rounded_size
 from hasteward_standalone.collect.files.backup import EMPTY, DirectoryBackup
 from hasteward_standalone.collect.files.fstab import unmounted_volume
 from hasteward_standalone.collect.files.listing import Finder, is_here
@@ -393,7 +393,8 @@ def _require_space(
     free = _free(output, path)
     if free < needed:
         raise Refused(
-            f"{path} has {human(free)} free; the restore needs {human(needed)} beside the live files",
+            f"{path} has {rounded_size(free)} free; the restore needs {rounded_size(needed)}"
+            " beside the live files",
             hint="enlarge the volume, or free some space on it; see hasteward get kept",
             code="restore.space",
         )

@@ -18,7 +18,7 @@ from hasteward import (
     Step,
     some_of,
 )
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.mysql.collect.accounts import (
     compare_accounts,
     may_create_accounts,
@@ -572,7 +572,7 @@ def _plan(
 
 def _load_step(item: RestoreItem, options: RestoreOptions) -> Step:
     """Return the plan's step that says what is loaded for `item`, how large it is, and where it goes."""
-    size = human(int(item.entry.get("bytes") or 0))
+    size = rounded_size(int(item.entry.get("bytes") or 0))
     if not item.names.in_place:
         where = "beside the live schemas"
     elif options.rename:

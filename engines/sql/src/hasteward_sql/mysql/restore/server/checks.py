@@ -17,7 +17,7 @@ from hasteward import (
     capture,
     some_of,
 )
-from hasteward_sql.formatting import counted, human, unseen_space
+from hasteward_sql.formatting import counted, rounded_size, unseen_space
 from hasteward_sql.mysql.collect.catalog import RECORD, Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
@@ -281,13 +281,14 @@ def check_space(
         if options.force:
             return [f"FORCED past: the free space in {folder} could not be read"]
         raise Refused(
-            f"the free space in {folder} could not be read, and {human(needed)} are needed",
+            f"the free space in {folder} could not be read, and {rounded_size(needed)} are needed",
             hint="--force restores without knowing",
             code="restore.space_unread",
         )
     if free < needed:
         raise Refused(
-            f"{folder} has {human(free)} free, and the restored schemas need {human(needed)} beside the"
+            f"{folder} has {rounded_size(free)} free, and the restored schemas need"
+            f" {rounded_size(needed)} beside the"
             " live ones",
             hint="free some space, or restore one schema: --database NAME",
             code="restore.space",
@@ -317,7 +318,7 @@ def count_sessions(context: EngineContext, server: Server) -> Counter[str]:
 
 def describe_live(schema: Schema, users: str) -> str:
     """Describe a schema that will be replaced, for the plan. `users` is a phrase about its sessions."""
-    text = f"{counted(schema.counts['tables'], 'table')}, {human(schema.size)}, {users}"
+    text = f"{counted(schema.counts['tables'], 'table')}, {rounded_size(schema.size)}, {users}"
     if schema.changed:
         text += f", last changed {schema.changed}"
     if schema.loading:

@@ -23,7 +23,7 @@ from hasteward import (
     Reversal,
     Step,
 )
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import decoded, printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
@@ -200,7 +200,9 @@ def _table_plan(
     """Return the plan for the restore of one table. `to_drop` names the leftovers of earlier runs."""
     manifest = source.manifest
     table = work.build.table
-    load = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
+    load = (
+        f"load table {table} ({counted(table.rows, 'row')}, {rounded_size(table.size)}) and verify its digest"
+    )
     steps = (
         *leftover_steps(to_drop),
         Step(load, Reversal.REVERSIBLE),

@@ -18,7 +18,7 @@ from hasteward_sql.mysql.collect.binlog_status import OLDEST, grant_sql, omits_r
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.quoting import option_file, text_literal
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
-from hasteward_sql.mysql.recovery.log_events import (
+from hasteward_sql.mysql.recovery.binlog.log_events import (
     ENCRYPTION,
     FORMAT,
     GTID,
@@ -29,7 +29,7 @@ from hasteward_sql.mysql.recovery.log_events import (
     LogEvent,
     gtids_by_domain,
 )
-from hasteward_sql.mysql.recovery.mysql_events import as_mariadb_events, file_number
+from hasteward_sql.mysql.recovery.binlog.mysql_events import as_mariadb_events, file_number
 
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
 #: It fails at options in [client] that it does not know, so it gets only those of the connection.

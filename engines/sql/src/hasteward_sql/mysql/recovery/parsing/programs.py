@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from hasteward_sql.mysql.facts.scanner import ANY_NAME
-from hasteward_sql.mysql.recovery.table_access import (
+from hasteward_sql.mysql.recovery.parsing.table_access import (
     QUALIFIED,
     ObjectName,
     TableAccess,
     find_access,
     object_name,
 )
-from hasteward_sql.mysql.recovery.table_changes import IF_EXISTS
-from hasteward_sql.mysql.recovery.volatility import volatile_call
+from hasteward_sql.mysql.recovery.parsing.table_changes import IF_EXISTS
+from hasteward_sql.mysql.recovery.parsing.volatility import volatile_call
 
 _DEFINITION = re.compile(
     rb"(?i)(CREATE|ALTER|DROP)\b(?:[\s=@?]|(?!(?:TABLE|EVENT)\b)%b)*?(TRIGGER|VIEW|FUNCTION|PROCEDURE)\b"

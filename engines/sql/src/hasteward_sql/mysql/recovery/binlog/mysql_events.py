@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from uuid import UUID
 
 from hasteward_sql.mysql.facts.manifest import BinlogPosition
-from hasteward_sql.mysql.recovery.log_events import (
+from hasteward_sql.mysql.recovery.binlog.log_events import (
     GTID,
     HEADER,
     QUERY,

@@ -7,15 +7,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
-from hasteward_sql.mysql.recovery.statements import PREFIX, outline
-from hasteward_sql.mysql.recovery.table_access import (
+from hasteward_sql.mysql.recovery.parsing.statements import PREFIX, outline
+from hasteward_sql.mysql.recovery.parsing.table_access import (
     QUALIFIED,
     ObjectName,
     TableAccess,
     find_access,
     object_name,
 )
-from hasteward_sql.mysql.recovery.volatility import keywords, volatile_columns, volatile_write
+from hasteward_sql.mysql.recovery.parsing.volatility import keywords, volatile_columns, volatile_write
 
 IF_EXISTS = rb"(?:IF\s+(?:NOT\s+)?EXISTS\b\s*)"
 _WAIT = rb"(?:\s*(?:NOWAIT|WAIT\s+\?))?"

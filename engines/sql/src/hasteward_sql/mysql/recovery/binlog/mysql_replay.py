@@ -6,8 +6,8 @@ import struct
 from collections.abc import Iterable, Iterator
 
 from hasteward_sql.mysql.facts.quoting import encoded
-from hasteward_sql.mysql.recovery.log_events import GTID, QUERY, LogEvent
-from hasteward_sql.mysql.recovery.mysql_events import ANONYMOUS_GTID
+from hasteward_sql.mysql.recovery.binlog.log_events import GTID, QUERY, LogEvent
+from hasteward_sql.mysql.recovery.binlog.mysql_events import ANONYMOUS_GTID
 
 #: no flags and no GTID, the type of its order, no order, time or length, and the server's version
 _ANONYMOUS_BODY = struct.Struct("<25xB24xI")

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from hasteward_sql.mysql.recovery.log_events import (
+from hasteward_sql.mysql.recovery.binlog.log_events import (
     COMPRESSED,
     PARTIAL_UPDATE,
     ROWS,

@@ -1,0 +1,1 @@
+"""Read the binary logs, and decode their events."""

@@ -1,0 +1,1 @@
+"""Find out what a logged SQL statement reads and changes."""
