@@ -284,6 +284,9 @@ from .cli.common_text import dry_run as dry_run
 from .cli.render.prometheus import gauge as gauge
 from .cli.suggestions import pasteable as pasteable
 from .domain.units import size as size
+from .domain.units import rounded_size as rounded_size
+from .domain.units import short_age as short_age
+from .domain.units import counted as counted
 from .domain.units import some_of as some_of
 from .kit.small_file import read_small as read_small
 from .domain.text import text_of as text_of

@@ -734,6 +734,7 @@ MOVED_NAMES = {
     "cli.render.event_printer": {"Journal": "EventPrinter"},
     "cli.render.gaps": {"ways_out": "gap_advice"},
     "cli.render.progress": {"so_far": "format_progress"},
+    "cli.render.units": {"age": "domain.units.short_age"},
     "cli.render.write_errors": {"written": "converting_write_errors"},
     "cli.run": {"failed": "report_early_error"},
     "cli.shared": {"OBSERVING": "cli.legacy.OBSERVING"},

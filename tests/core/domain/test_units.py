@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.units import age, counted, duration, size, some_of
+from hasteward.domain.units import age, counted, duration, rounded_size, short_age, size, some_of
 
 
 @pytest.mark.parametrize(
@@ -48,3 +48,19 @@ def test_a_long_list_is_cut_after_five_names() -> None:
 
 def test_an_age_of_two_days_or_more_is_in_days() -> None:
     assert [age(seconds) for seconds in (-5, 47 * 3600, 48 * 3600)] == ["0.0 s", "47 h 00 min", "2 days"]
+
+
+@pytest.mark.parametrize(
+    ("count", "text"),
+    [(5, "5 B"), (1024, "1.0 KiB"), (10 << 10, "10 KiB"), (3 << 19, "1.5 MiB"), (2 << 40, "2048 GiB")],
+)
+def test_a_rounded_size_has_a_decimal_only_below_ten(count: int, text: str) -> None:
+    assert rounded_size(count) == text
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"),
+    [(-5, "0s"), (59, "59s"), (60, "1m"), (7199, "119m"), (7200, "2h"), (172799, "47h"), (172800, "2d")],
+)
+def test_a_short_age_has_one_unit(seconds: int, text: str) -> None:
+    assert short_age(seconds) == text

@@ -1,6 +1,6 @@
 """refusals.md, from every place in the code that refuses.
 
-It finds calls of `Refused`, of methods that build one (`_refuse`, `refused`), and of a gate's `Refusal`.
+It finds calls of `Refused`, of methods that build one (`_refuse`, `refused`), and of `GateRefusal`.
 Values that are only known at run time are shown as `…`.
 """
 
@@ -265,7 +265,7 @@ def _said(call: ast.Call, reader: Reader) -> Iterator[tuple[str, str, str]]:
     name = call.func.id if isinstance(call.func, ast.Name) else getattr(call.func, "attr", "")
     given = dict(enumerate(call.args))
     named = {keyword.arg: keyword.value for keyword in call.keywords}
-    if name == "Refusal":
+    if name == "GateRefusal":
         for code in _rules(given[0], reader):
             yield f"gate.{code.lower()}", reader.either(given[1]), reader.either(given.get(2))
     elif (
@@ -296,7 +296,7 @@ def _rules(node: ast.expr, reader: Reader) -> list[str]:
         for assigned in ast.walk(reader.function)
         if isinstance(assigned, ast.Assign) and any(_is(t, ast.unparse(node)) for t in assigned.targets)
         for part in ast.walk(assigned.value)
-        if isinstance(part, ast.Attribute) and _is(part.value, "Rule")
+        if isinstance(part, ast.Attribute) and _is(part.value, "GateRule")
     ]
 
 

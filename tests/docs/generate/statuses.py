@@ -40,7 +40,7 @@ def exit_codes() -> Iterator[str]:
             code(kind.code),
             str(report.category(kind(""))),
             "yes" if kind.retryable else "no",
-            prose(kind.__doc__).rstrip("."),
+            " ".join(prose(kind.__doc__).split()).rstrip("."),
         )
         for kind in kinds()
     ]

@@ -34,10 +34,7 @@ def legible(name: str) -> str:
 
 def span(seconds: float) -> str:
     """Format a duration, as in ``45 s``, ``12 min``, ``30 h`` or ``3 days``."""
-    for unit, length, least in (("days", 86400, 2), ("h", 3600, 2), ("min", 60, 1)):
-        if seconds >= least * length:
-            return f"{seconds // length:.0f} {unit}"
-    return f"{seconds:.0f} s"
+    return hw.short_age(seconds, units=(" s", " min", " h", " days"))
 
 
 def relative(time: datetime) -> str:

@@ -81,6 +81,7 @@ MOVED_NAMES = {
     "diagnose.space": {"more_space": "space_advice"},
     "dump.member_choice": {"Chosen": "ChosenMember"},
     "extract": {"human": "rounded_size"},
+    "facts.formatting": {"counted": "hasteward.counted", "human": "hasteward.rounded_size"},
     "facts.helpers": {"reader": "reader_pod", "volumes": "writable_mounts", "writer": "writer_pod"},
     "facts.logs": {"found_nobody": "found_no_primary_component"},
     "facts.objects": {"mounts": "pvcs_in_use", "recovers": "recovery_job_member"},

@@ -181,7 +181,7 @@ MOVED = {
 }
 MOVED_NAMES = {
     "comparison.differences": {"State": "RowState"},
-    "formatting": {"human": "rounded_size"},
+    "formatting": {"counted": "hasteward.counted", "human": "hasteward.rounded_size"},
     "inventory": {"added": "lines_digest", "heading": "find_heading", "whole": "split_whole_lines"},
     "mysql.collect.accounts": {
         "compare": "compare_accounts",
@@ -286,7 +286,7 @@ MOVED_NAMES = {
         "in_schema": "redirect_sequences",
     },
     "mysql.facts.table_offsets": {"Cutter": "SectionCutter", "Table": "SplitDefinition"},
-    "mysql.recovery": {"human": "rounded_size"},
+    "mysql.recovery": {"counted": "hasteward.counted", "human": "hasteward.rounded_size"},
     "mysql.recovery.base_backups": {"earliest": "earliest_recovery_time"},
     "mysql.recovery.binlog.log_events": {"by_domain": "gtids_by_domain"},
     "mysql.recovery.binlog.logs": {"broken": "incomplete_logs_error"},
@@ -368,7 +368,7 @@ MOVED_NAMES = {
     "postgresql.facts.marks": {"Kept": "KeptMark", "Record": "RestoreRecord"},
     "postgresql.facts.spans": {"Kind": "SpanKind", "SESSION": "SESSION_WORK", "recorded": "parse_spans"},
     "postgresql.facts.statements": {"goes_on": "is_unfinished"},
-    "postgresql.facts.table.definition": {"Table": "DumpedTable"},
+    "postgresql.facts.table.definition": {"Table": "TableDefinition"},
     "postgresql.facts.table.names": {"Name": "QualifiedName"},
     "postgresql.facts.table.privileges": {"Rights": "ObjectPrivileges", "read_rights": "read_privileges"},
     "postgresql.facts.table.related_objects": {"Kind": "TableObjectKind"},

@@ -6,35 +6,19 @@ import re
 from collections.abc import Sequence
 from decimal import Decimal
 
+from hasteward import rounded_size
+
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?)([A-Za-z]*)")
 _POWERS = {"m": -1, "": 0, "k": 1, "K": 1, "M": 2, "G": 3, "T": 4, "P": 5}
-_STEP = 1024
-_WHOLE_FROM = 10
 _SHOWN = 8
-
-
-def rounded_size(size: float) -> str:
-    """Format bytes in binary units: ``1.5 MiB``, ``12 GiB``."""
-    for unit in ("B", "KiB", "MiB"):
-        if size < _STEP:
-            return _sized(size, unit)
-        size /= _STEP
-    return _sized(size, "GiB")
-
-
-def _sized(size: float, unit: str) -> str:
-    """Format a size with one decimal if it is below 10 and not in bytes, otherwise with none."""
-    return f"{size:.0f} {unit}" if unit == "B" or size >= _WHOLE_FROM else f"{size:.1f} {unit}"
 
 
 def unseen_space(needed: int) -> str:
     """Return the note for a restore's plan that a remote server's free space cannot be checked."""
-    return f"free space cannot be read over the network: the server needs {rounded_size(needed)} beside the live data"
-
-
-def counted(number: int, noun: str) -> str:
-    """Return the number with its noun: ``1 schema``, ``2 schemas``."""
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+    return (
+        "free space cannot be read over the network:"
+        f" the server needs {rounded_size(needed)} beside the live data"
+    )
 
 
 def some(names: Sequence[str]) -> str:

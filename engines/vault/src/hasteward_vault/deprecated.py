@@ -7,10 +7,12 @@ MOVED = {
     "restore.gates": "restore.preconditions",
     "restore.kept": "restore.kept_data",
 }
+MERGED = {"facts.formatting": "restore.preconditions"}
 MOVED_NAMES = {
     "evidence": {"Watched": "AutopilotPeer"},
     "facts.answers": {"parse_watched": "parse_autopilot", "said": "error_message"},
     "facts.bolt": {"Head": "MetaPage", "head": "newest_meta_page"},
+    "facts.formatting": {"counted": "hasteward.counted"},
     "facts.objects": {"looks_like_ours": "has_chart_label"},
     "facts.token": {"allowed": "check_capabilities"},
     "heal.base": {

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from hasteward.builtin.fleet.results import ALARMING, FleetClusterData, FleetData, RepositoryState
 from hasteward.builtin.fleet.rules import BackupState
 from hasteward.cli.render.prometheus import gauge
-from hasteward.cli.render.units import age, moment, table
-from hasteward.domain.units import counted, size
+from hasteward.cli.render.units import moment, table
+from hasteward.domain.units import counted, short_age, size
 from hasteward.scheduling.attention import GAP
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ def _cluster_table(data: FleetData, now: datetime, paint: Paint, *, wide: bool) 
     def format_time(time: datetime | None) -> str:
         if time is None:
             return "-"
-        return moment(time) if wide else age((now - time).total_seconds())
+        return moment(time) if wide else short_age((now - time).total_seconds())
 
     rows = []
     for row in data.clusters:

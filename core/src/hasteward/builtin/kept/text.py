@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.units import age, table
+from hasteward.cli.render.units import table
 from hasteward.domain.restore.kept_data import KeptKind
-from hasteward.domain.units import size
+from hasteward.domain.units import short_age, size
 
 if TYPE_CHECKING:
     from hasteward.builtin.kept.request import DiscardData, KeptListData, KeptRow
@@ -35,7 +35,7 @@ def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Ite
 
 
 def _cells(row: KeptRow) -> tuple[str, ...]:
-    since = "?" if row.age_seconds is None else age(row.age_seconds)
+    since = "?" if row.age_seconds is None else short_age(row.age_seconds)
     return row.name, row.of, row.kind, row.run or "?", since, size(row.size)
 
 

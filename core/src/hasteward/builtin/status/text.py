@@ -13,7 +13,8 @@ from hasteward.builtin.status.reasons import UNLISTED
 from hasteward.builtin.triage.state import TriageState
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
-from hasteward.cli.render.units import age, moment, table
+from hasteward.cli.render.units import moment, table
+from hasteward.domain.units import short_age
 from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
 
 if TYPE_CHECKING:
@@ -234,7 +235,7 @@ def _last_run_cell(dump: datetime | None, native: datetime | None, now: datetime
     texts = []
     for time, suffix in ((dump, ""), (native, " (native)")):
         if time:
-            text = moment(time) if wide else age((now - time).total_seconds())
+            text = moment(time) if wide else short_age((now - time).total_seconds())
             texts.append(text + suffix)
     return ", ".join(texts) or "-"
 
@@ -249,7 +250,7 @@ def _next_run_cell(policy: ClusterPolicyData, now: datetime, *, wide: bool) -> s
         return f"{policy.next_command} {moment(policy.next_run)}"
     if policy.next_run < now:
         return f"{policy.next_command} is due"
-    time_left = age((policy.next_run - now).total_seconds())
+    time_left = short_age((policy.next_run - now).total_seconds())
     return f"{policy.next_command} in {time_left}"
 
 

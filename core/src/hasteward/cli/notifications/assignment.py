@@ -99,7 +99,7 @@ def _selection(settings: Settings, *origins: Origin) -> str:
 def _shorten_command(command: str, cluster: tuple[str, str, str], settings: Settings) -> str:
     """Shorten a suggested command: name the configuration's tables instead of the flags that they set.
 
-    For example, ``-e cnpg -c pg -n db`` becomes ``-c shop`` if the run uses the table ``[clusters.shop]``.
+    For example, ``-c pg -n db`` becomes ``-c shop`` if the run uses the table ``[clusters.shop]``.
     """
     if not command.startswith("hasteward "):
         return command

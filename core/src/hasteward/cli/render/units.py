@@ -33,14 +33,6 @@ def moment(when: datetime) -> str:
     return when.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
-def age(seconds: float) -> str:
-    """Format an age as kubectl does: ``45s``, ``12m``, ``9h``, ``3d``. Hours and days start at two."""
-    for unit, length in (("d", 86400), ("h", 3600), ("m", 60)):
-        if seconds >= 2 * length or (unit == "m" and seconds >= length):
-            return f"{seconds // length:.0f}{unit}"
-    return f"{max(0.0, seconds):.0f}s"
-
-
 def readable(text: str) -> str:
     """Rewrite the RFC 3339 times in a text in the format of `moment`."""
     return _RFC_3339.sub(lambda match: _reformat_timestamp(match[0]), text)

@@ -114,7 +114,10 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
     outcome = find_relief(evidence, standing, member)
     if isinstance(outcome, str):
         return replace(assessed, reason=outcome)
-    reason = f"its volume is full, and its next checkpoint frees {rounded_size(outcome.frees)} of WAL that nobody needs"
+    reason = (
+        "its volume is full, and its next checkpoint frees"
+        f" {rounded_size(outcome.frees)} of WAL that nobody needs"
+    )
     if outcome.held:
         reason += f"; {outcome.held}"
     return replace(assessed, remediation=Remediation.RELIEF, reason=reason)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from hasteward import counted, rounded_size
 from hasteward_cnpg.evidence.volumes import VolumeFacts
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.postgresql.facts.capacity import (
     LEAST_MEMORY,
     MIB,

@@ -6,11 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from hasteward import ClusterRef, Manifest, Plan, Reversal, Step
+from hasteward import ClusterRef, Manifest, Plan, Reversal, Step, rounded_size
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.resources import SUPERUSER
-from hasteward_sql.formatting import rounded_size
 
 #: the pod's empty directory and its layout
 ROOM: Final = "/scratch"

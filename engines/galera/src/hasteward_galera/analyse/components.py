@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Known, Unread
+from hasteward import Known, Unread, counted
 from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts, View
-from hasteward_galera.facts.formatting import counted
 from hasteward_galera.resources import ZERO
 
 #: the client's error if the server has no socket

@@ -13,6 +13,8 @@ from hasteward import (
     Health,
     Known,
     Unread,
+    counted,
+    rounded_size,
 )
 from hasteward_galera.analyse.authority import AuthorityDecision
 from hasteward_galera.analyse.components import (
@@ -27,7 +29,7 @@ from hasteward_galera.analyse.remedy import remedy_of
 from hasteward_galera.analyse.space import waits_for_space
 from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
-from hasteward_galera.facts.formatting import counted, listed, rounded_size
+from hasteward_galera.facts.formatting import listed
 
 #: a server with more write-sets to apply than this is lagging
 LAG_SETS = 1000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Absent, Authority, Health, Known, Remediation, Unread
+from hasteward import Absent, Authority, Health, Known, Remediation, Unread, counted
 from hasteward_galera.analyse.authority import AuthorityDecision
 from hasteward_galera.analyse.bootstrap import BootstrapChoice, NoChoice
 from hasteward_galera.analyse.components import has_no_socket, server_of, serves_without_history
@@ -21,7 +21,6 @@ from hasteward_galera.evidence import (
     PodFacts,
     ServerFacts,
 )
-from hasteward_galera.facts.formatting import counted
 
 #: a smaller component loses its majority if one server has to be killed
 _MIN_COMPONENT_SIZE = 3

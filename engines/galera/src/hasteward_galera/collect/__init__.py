@@ -39,9 +39,9 @@ from hasteward_galera.analyse.components import (
     cannot_accept_writes,
     components,
     has_no_socket,
+    possible_writers,
     server_of,
 )
-from hasteward_galera.analyse.components import possible_writers as unasked
 from hasteward_galera.analyse.hazard import is_stopped_behind_gate
 from hasteward_galera.analyse.operator_activity import OperatorWork, work_of
 from hasteward_galera.collect.causes import with_logs, with_space
@@ -419,8 +419,7 @@ def _may_have_ended(evidence: Evidence) -> bool:
     silent = [member.name for member in evidence.members if _is_silent(member)]
     if components(evidence):
         return False
-    possible_writers = unasked(evidence)
-    return any(name in silent for name in possible_writers)
+    return any(name in silent for name in possible_writers(evidence))
 
 
 def _is_silent(member: MemberEvidence) -> bool:

@@ -5,14 +5,14 @@ These are full volumes, Services without endpoints, and commits that hang or are
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward import ClusterRef, Diagnosis, Known, Severity, counted
 from hasteward_galera.analyse import LAG_SETS, Analysis, work_of
 from hasteward_galera.analyse.components import answering_servers
 from hasteward_galera.diagnose.commands import repair_command_for, sql_command
 from hasteward_galera.diagnose.login import about_login
 from hasteward_galera.diagnose.space import about_volume
 from hasteward_galera.evidence import Evidence, ServerFacts
-from hasteward_galera.facts.formatting import counted, listed
+from hasteward_galera.facts.formatting import listed
 
 #: flow control that pauses replication for a larger share of time slows down all writes
 _MAX_PAUSED_SHARE = 0.5

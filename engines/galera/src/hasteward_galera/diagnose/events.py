@@ -9,11 +9,10 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from hasteward import ClusterRef, Diagnosis, Severity, TriageReport
+from hasteward import ClusterRef, Diagnosis, Severity, TriageReport, counted
 from hasteward_galera.analyse.events import EventFault, find_idle_events
 from hasteward_galera.diagnose.commands import sql_command
 from hasteward_galera.facts.events import ScheduledEvent, ServerEvents
-from hasteward_galera.facts.formatting import counted
 from hasteward_sql.mysql.facts.quoting import account, batches, identifier, qualified
 
 _EXPLANATIONS = {

@@ -14,6 +14,7 @@ from hasteward import (
     Health,
     Known,
     Severity,
+    counted,
 )
 from hasteward_galera.analyse import (
     Analysis,
@@ -41,7 +42,6 @@ from hasteward_galera.diagnose.commands import (
 )
 from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.evidence import CRASHES, Evidence, MemberEvidence, ServerFacts
-from hasteward_galera.facts.formatting import counted
 
 
 class Finding(NamedTuple):

@@ -15,6 +15,8 @@ from hasteward import (
     Known,
     Severity,
     TriageReport,
+    counted,
+    rounded_size,
     why_not,
 )
 from hasteward_galera.analyse.replicas import (
@@ -31,7 +33,7 @@ from hasteward_galera.diagnose.commands import logs_command, sql_command
 from hasteward_galera.diagnose.login import about_login, refuses_login
 from hasteward_galera.diagnose.rebuild import await_operator, rebuild
 from hasteward_galera.evidence import ReplicationEvidence, ReplicationMember
-from hasteward_galera.facts.formatting import counted, listed, rounded_size
+from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.replication import needs_rebuild
 from hasteward_galera.resources import claim_of
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity, Unread
+from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity, Unread, rounded_size
 from hasteward_galera.analyse import Analysis, Standing, is_almost_full, is_full, server_of, would_fit
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.analyse.space import is_low_on_space
@@ -14,7 +14,7 @@ from hasteward_galera.diagnose.commands import (
     repair_command_for,
 )
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
-from hasteward_galera.facts.formatting import rounded_size, size_of
+from hasteward_galera.facts.formatting import size_of
 from hasteward_galera.resources import claim_of, config_claim_of
 from hasteward_sql.formatting import doubled
 

@@ -23,13 +23,13 @@ from hasteward import (
     Step,
     capture_pod,
     helper_like,
+    rounded_size,
 )
 from hasteward_galera.collect.clusters import member_pods
 from hasteward_galera.extract.server import DATA, start_on_files
 from hasteward_galera.extract.settings import read_settings
 from hasteward_galera.resources import CAPTURE_FILE, CONTAINER, SCRATCH
 from hasteward_sql import mysql
-from hasteward_sql.formatting import rounded_size
 
 #: space beside the files: a new redo log, temporary tables, file system overhead
 _SPARE_BYTES = 1024**3

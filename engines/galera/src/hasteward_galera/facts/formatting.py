@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hasteward_sql.formatting import counted, rounded_size, size_of
+from hasteward_sql.formatting import size_of
 
-__all__ = ["counted", "listed", "rounded_size", "size_of"]
+__all__ = ["listed", "size_of"]
 
 
 def listed(names: Iterable[str]) -> str:

@@ -5,12 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from hasteward import Absent, ClusterRef, Depth, EngineContext, Known, Record, Unread, short
+from hasteward import (
+    Absent,
+    ClusterRef,
+    Depth,
+    EngineContext,
+    Known,
+    Record,
+    Unread,
+    counted,
+    rounded_size,
+    short,
+)
 from hasteward_galera.analyse import components, has_no_socket, possible_writers, server_of, waits_for_space
 from hasteward_galera.analyse.members import with_cause
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, MemberEvidence
-from hasteward_galera.facts.formatting import counted, listed, rounded_size
+from hasteward_galera.facts.formatting import listed
 
 
 def read_now(context: EngineContext, cluster: ClusterRef) -> Evidence:

@@ -21,11 +21,11 @@ from hasteward import (
     Target,
     Treatment,
     Unread,
+    rounded_size,
 )
 from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
 from hasteward_galera.analyse.components import is_serving, members_by_load
 from hasteward_galera.evidence import Evidence, MemberEvidence
-from hasteward_galera.facts.formatting import rounded_size
 from hasteward_galera.facts.helpers import (
     RECOVERY_SCRATCH,
     as_argument,

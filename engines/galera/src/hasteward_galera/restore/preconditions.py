@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Authority, ClusterRef, Known, Manifest, Refused, RestoreOptions
+from hasteward import Authority, ClusterRef, Known, Manifest, Refused, RestoreOptions, rounded_size
 from hasteward_galera.analyse import Analysis, Component
 from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.facts.formatting import listed, rounded_size
+from hasteward_galera.facts.formatting import listed
 from hasteward_sql.mysql.restore.server.checks import entries_of
 
 #: the free space that a restore needs, as a multiple of the size of its schemas

@@ -152,7 +152,11 @@ class TablePair:
 
 
 def added_zeros(old: Column, new: Column) -> bytes:
-    """Return what a dump of the new type appends to a value of the old type; empty for any other change."""
+    """Return what a dump of the new type appends to a value of the old type; empty for any other change.
+
+    A column may have got more digits after the point, as from ``datetime`` to ``datetime(6)``. Its values are
+    the same, but a dump now pads them with zeros.
+    """
     old_type = _FIXED_DIGITS.fullmatch(old.type)
     new_type = _FIXED_DIGITS.fullmatch(new.type)
     if old_type is None or new_type is None or old_type["kind"] != new_type["kind"]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import ComparedTable, RowCounts, TableNote
+from hasteward import ComparedTable, RowCounts, TableNote, counted
 from hasteward_sql.comparison.dialect import Dialect
 from hasteward_sql.comparison.graph import Reason
 from hasteward_sql.comparison.repairs import TableRepair
-from hasteward_sql.formatting import counted, some
+from hasteward_sql.formatting import some
 
 _LEFT_OUT = {
     Reason.DIFFERS: TableNote(

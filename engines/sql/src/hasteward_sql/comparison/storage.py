@@ -11,8 +11,7 @@ from hashlib import blake2b
 from itertools import count
 from typing import Final
 
-from hasteward import DependencyError
-from hasteward_sql.formatting import rounded_size
+from hasteward import DependencyError, rounded_size
 
 MORE_SPACE: Final = "set TMPDIR to a folder with space for three plain dumps of the database"
 #: /tmp is often in memory

@@ -14,8 +14,8 @@ from hasteward import (
     RunFailed,
     Step,
     Warned,
+    rounded_size,
 )
-from hasteward_sql.formatting import rounded_size
 from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
 from hasteward_sql.postgresql.collect.replica import read_replay, unlogged_tables

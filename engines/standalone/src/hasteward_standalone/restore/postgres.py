@@ -14,8 +14,9 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    rounded_size,
 )
-from hasteward_sql.formatting import rounded_size, unseen_space
+from hasteward_sql.formatting import unseen_space
 from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.capacity import volumes
 from hasteward_sql.postgresql.collect.role import read_role

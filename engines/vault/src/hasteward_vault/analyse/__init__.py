@@ -17,6 +17,7 @@ from hasteward import (
     Known,
     Reading,
     Unread,
+    counted,
     why_not,
 )
 from hasteward_vault.analyse.leadership import (
@@ -36,7 +37,6 @@ from hasteward_vault.analyse.leadership import (
 from hasteward_vault.analyse.members import assess, assess_dead, with_bootstrap
 from hasteward_vault.analyse.survival import Survival, bootstrap_candidate, survival
 from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, PodFacts, Raft
-from hasteward_vault.facts.formatting import counted
 
 
 @dataclass(frozen=True, slots=True)

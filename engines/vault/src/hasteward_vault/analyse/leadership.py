@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Forbidden, Known
+from hasteward import Forbidden, Known, counted
 from hasteward_vault.evidence import AutopilotPeer, Evidence, MemberEvidence, Peer, Raft, Status
-from hasteward_vault.facts.formatting import counted
 
 #: a standby with more entries than this still to apply is lagging
 LAG_ENTRIES = 1000

@@ -14,13 +14,13 @@ from hasteward import (
     Reading,
     Remediation,
     Unread,
+    counted,
     size,
 )
 from hasteward_vault.analyse.leadership import PeerMatch, status_of
 from hasteward_vault.analyse.remedies import Remedy, dead_peer, remedy
 from hasteward_vault.analyse.survival import Survivor
 from hasteward_vault.evidence import MemberEvidence, PodFacts, Status
-from hasteward_vault.facts.formatting import counted
 
 
 class Judgement(NamedTuple):

@@ -13,10 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hasteward import Absent, Known, Unread
+from hasteward import Absent, Known, Unread, counted
 from hasteward_vault.analyse.leadership import Question, Uncertainty, is_peer, status_of
 from hasteward_vault.evidence import Evidence, MemberEvidence, Peer, RaftLog
-from hasteward_vault.facts.formatting import counted
 
 _WITHOUT_LEADER = {Uncertainty.NO_LEADER, Uncertainty.STALE_LEADER}
 

@@ -26,11 +26,12 @@ from hasteward_vault.collect.scripts import ask
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence, Raft, Status
 from hasteward_vault.facts.answers import LS_SIZE_COLUMN, parse_volume
-from hasteward_vault.facts.formatting import MIB
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import STORED, TEMPORARY
 from hasteward_vault.plan import RestoreFacts, restore_plan
 from hasteward_vault.resources import DUMP_FORMAT, KEPT_PREFIX, pod_of
+
+MIB = 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)

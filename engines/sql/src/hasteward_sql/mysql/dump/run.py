@@ -19,10 +19,11 @@ from hasteward import (
     Step,
     StepDone,
     Warned,
+    counted,
+    rounded_size,
     some_of,
 )
 from hasteward_sql import SIZED
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.mysql.collect.accounts import untouched_accounts
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema
 from hasteward_sql.mysql.collect.client import Server

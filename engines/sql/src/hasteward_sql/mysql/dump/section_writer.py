@@ -23,9 +23,9 @@ from hasteward import (
     Warned,
     download,
     end_orphans,
+    rounded_size,
     some_of,
 )
-from hasteward_sql.formatting import rounded_size
 from hasteward_sql.mysql.collect.catalog import (
     PUBLIC,
     Account,

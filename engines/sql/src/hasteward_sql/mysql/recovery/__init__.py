@@ -33,11 +33,12 @@ from hasteward import (
     Step,
     Untried,
     Warned,
+    counted,
     require_scratch_space,
+    rounded_size,
     scratch_folder,
     some_of,
 )
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.mysql.collect.binlog_status import OLDEST
 from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server

@@ -10,8 +10,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import islice
 
-from hasteward import RecoveryTarget, Refused
-from hasteward_sql.formatting import counted
+from hasteward import RecoveryTarget, Refused, counted
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX, is_ours
 from hasteward_sql.mysql.facts.manifest import DoubtEntry
 from hasteward_sql.mysql.recovery.binlog.log_events import (

@@ -13,8 +13,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 
-from hasteward import EngineContext, HastewardError, KeptData, RunFailed, Warned, some_of
-from hasteward_sql.formatting import counted
+from hasteward import EngineContext, HastewardError, KeptData, RunFailed, Warned, counted, some_of
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.history import read_survey

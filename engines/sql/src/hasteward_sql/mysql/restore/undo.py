@@ -23,10 +23,10 @@ from hasteward import (
     RunFailed,
     Step,
     StepDone,
+    counted,
     end_orphans,
     outdated,
 )
-from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
 from hasteward_sql.mysql.collect.lock import locked, require_idle

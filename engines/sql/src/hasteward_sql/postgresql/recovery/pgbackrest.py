@@ -32,10 +32,10 @@ from hasteward import (
     keep_scratch,
     like_scratch,
     require_scratch_space,
+    rounded_size,
     scratch_command,
     scratch_folder,
 )
-from hasteward_sql.formatting import rounded_size
 from hasteward_sql.postgresql.collect.client import Login, run_script
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver

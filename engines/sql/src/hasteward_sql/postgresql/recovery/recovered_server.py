@@ -18,8 +18,8 @@ from hasteward import (
     RunFailed,
     Selection,
     Warned,
+    counted,
 )
-from hasteward_sql.formatting import counted
 from hasteward_sql.postgresql.collect.catalog import ServerGlobals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, query, run_script
 from hasteward_sql.postgresql.collect.replica import unlogged_tables

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from hasteward import Plan, Reversal, Step
-from hasteward_sql.formatting import counted, rounded_size
+from hasteward import Plan, Reversal, Step, counted, rounded_size
 
 
 @dataclass(frozen=True, slots=True)

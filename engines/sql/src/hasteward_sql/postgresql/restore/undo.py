@@ -17,8 +17,9 @@ from hasteward import (
     Reversal,
     Step,
     StepDone,
+    counted,
+    rounded_size,
 )
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.marks import KeptMark, Swap, read_mark
 from hasteward_sql.postgresql.restore import kept_name
@@ -267,7 +268,10 @@ def _plan(
 def _gives_up(exchange: DatabaseExchange, live: LiveDatabase) -> str:
     """Describe a live database that the undo sets aside, for the plan's list of data at stake."""
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
-    return f"database {live.name} ({rounded_size(live.size)}{open_now}) as it is now; kept as {exchange.old_name}"
+    return (
+        f"database {live.name} ({rounded_size(live.size)}{open_now}) as it is now;"
+        f" kept as {exchange.old_name}"
+    )
 
 
 def _describe_step(exchange: DatabaseExchange) -> str:

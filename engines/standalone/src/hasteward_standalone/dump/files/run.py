@@ -34,10 +34,10 @@ from hasteward import (
     Warned,
     download,
     end_orphans,
+    rounded_size,
     scratch_folder,
     some_of,
 )
-from hasteward_sql.formatting import rounded_size
 from hasteward_standalone.collect.files import sqlite
 from hasteward_standalone.collect.files.acl import acl_owners
 from hasteward_standalone.collect.files.backup import EMPTY, FILES, SQLITE

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from hasteward import EngineContext, HostRef, KeptData, Place, RunFailed, Warned, some_of
-from hasteward_sql.formatting import counted
+from hasteward import EngineContext, HostRef, KeptData, Place, RunFailed, Warned, counted, some_of
 from hasteward_standalone.collect.files.search import search
 from hasteward_standalone.collect.files.shell import PREFIX, WIPE, printable_name, script_output
 from hasteward_standalone.restore.files.swap import added_to

@@ -31,9 +31,9 @@ from hasteward import (
     capture,
     end_orphans,
     outdated,
+    rounded_size,
     some_of,
 )
-from hasteward_sql.formatting import rounded_size
 from hasteward_standalone.collect.files.backup import EMPTY, DirectoryBackup
 from hasteward_standalone.collect.files.fstab import unmounted_volume
 from hasteward_standalone.collect.files.listing import Finder, is_here

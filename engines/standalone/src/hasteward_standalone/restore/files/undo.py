@@ -15,11 +15,11 @@ from hasteward import (
     Reversal,
     Step,
     StepDone,
+    counted,
     end_orphans,
     outdated,
     some_of,
 )
-from hasteward_sql.formatting import counted
 from hasteward_standalone.collect.files.listing import Finder
 from hasteward_standalone.collect.files.shell import printable_name, require_readable
 from hasteward_standalone.collect.files.tar import find_tar

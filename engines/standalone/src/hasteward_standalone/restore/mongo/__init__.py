@@ -23,9 +23,10 @@ from hasteward import (
     RunFailed,
     Step,
     Warned,
+    counted,
     outdated,
+    rounded_size,
 )
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.parallel import MIB
 from hasteward_standalone.collect.mongo.archive import (
     ArchiveReader,
@@ -298,7 +299,10 @@ def _notes(
 ) -> Iterator[str]:
     """Yield the plan's notes on the space needed, the `skipped` databases, and the limits of this login."""
     twice = " twice, and room for a copy of the live collections" if record.copies else ""
-    yield f"free space is not checked: the server needs {rounded_size(source.manifest.size)} and the indexes{twice}"
+    yield (
+        "free space is not checked:"
+        f" the server needs {rounded_size(source.manifest.size)} and the indexes{twice}"
+    )
     if skipped:
         yield f"in the snapshot, but not restored: {', '.join(sorted(skipped))}"
     yield from (f"LEFT OUT, because this login cannot restore it: {what}" for what in scope.left_out)

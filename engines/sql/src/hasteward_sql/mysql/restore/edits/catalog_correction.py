@@ -12,8 +12,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 
-from hasteward import Manifest, RestoreSource, Section, SectionBytes, some_of
-from hasteward_sql.formatting import counted
+from hasteward import Manifest, RestoreSource, Section, SectionBytes, counted, some_of
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE
 from hasteward_sql.mysql.collect.views import StrayViews, invalid_views_in, view_names_in
 from hasteward_sql.mysql.dump.definitions import orphaned_triggers

@@ -19,9 +19,9 @@ from hasteward import (
     Unproven,
     Warned,
     Workers,
+    counted,
     some_of,
 )
-from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.collect.accounts import create_accounts, open_journal
 from hasteward_sql.mysql.collect.capacity import LoadCapacity, end_statements, read_load_capacity
 from hasteward_sql.mysql.collect.catalog import CrossSchemaKey, Schema, read_schemas

@@ -16,9 +16,10 @@ from hasteward import (
     RestoreSource,
     Reversal,
     Step,
+    counted,
+    rounded_size,
     some_of,
 )
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.mysql.collect.accounts import (
     compare_accounts,
     may_create_accounts,

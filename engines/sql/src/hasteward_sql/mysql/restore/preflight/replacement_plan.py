@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, InvalidInput, Plan, Refused, Reversal, RunFailed, Step, some_of
-from hasteward_sql.formatting import counted
+from hasteward import EngineContext, InvalidInput, Plan, Refused, Reversal, RunFailed, Step, counted, some_of
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.marks import KeptSchema
 from hasteward_sql.mysql.collect.privilege_checks import check_schema_privileges

@@ -15,9 +15,11 @@ from hasteward import (
     RestoreOptions,
     RunFailed,
     capture,
+    counted,
+    rounded_size,
     some_of,
 )
-from hasteward_sql.formatting import counted, rounded_size, unseen_space
+from hasteward_sql.formatting import unseen_space
 from hasteward_sql.mysql.collect.catalog import RECORD, Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of

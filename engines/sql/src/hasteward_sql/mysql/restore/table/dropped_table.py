@@ -10,8 +10,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, HastewardError, Manifest, RestoreSource, Warned
-from hasteward_sql.formatting import counted
+from hasteward import EngineContext, HastewardError, Manifest, RestoreSource, Warned, counted
 from hasteward_sql.mysql.collect.accounts import own_grants, read_grants
 from hasteward_sql.mysql.collect.catalog import PUBLIC, Schema, account_name, read_account_names, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each

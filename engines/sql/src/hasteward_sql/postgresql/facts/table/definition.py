@@ -58,7 +58,7 @@ class Statement:
 
 
 @dataclass(frozen=True, slots=True)
-class DumpedTable:
+class TableDefinition:
     """A table in a dump.
 
     `columns` holds the definitions of its columns, and `types` their types. Its rows are stored in `members`:
@@ -234,7 +234,7 @@ def listed_columns(text: bytes) -> Iterator[ListedColumn]:
             yield ListedColumn(name, text[start + 1 : options.start], text[options], masked[options])
 
 
-def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> DumpedTable:
+def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> TableDefinition:
     """Read `dump` and return the table `wanted`, which is given as TABLE or SCHEMA.TABLE.
 
     Raises InvalidInput if the name is unknown or ambiguous, or if the table cannot be extracted completely.
@@ -256,7 +256,7 @@ def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Dumpe
             raise InvalidInput(printable(what), hint="hasteward get backups", code="restore.no_such_table")
     columns = _columns(definitions, key, wanted).values()
     schema, name = names[key]
-    return DumpedTable(
+    return TableDefinition(
         schema=schema,
         name=name,
         columns=tuple(column for column, _ in columns),

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from hasteward_sql.postgresql.facts.table.definition import DumpedTable, Statement
+from hasteward_sql.postgresql.facts.table.definition import Statement, TableDefinition
 from hasteward_sql.postgresql.facts.table.links import Link, links_in
 from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName, names_in, unquote
 
@@ -59,7 +59,7 @@ class WholeTable:
     `dependents` describes the other objects that DROP TABLE ... CASCADE would remove.
     """
 
-    table: DumpedTable
+    table: TableDefinition
     objects: dict[QualifiedName, TableObjectKind]
     links: Sequence[Link]
     statements: list[Statement] = field(default_factory=list)
@@ -94,7 +94,7 @@ class _NamedStatement(NamedTuple):
     names: list[QualifiedName]
 
 
-def whole_table(table: DumpedTable, existing: Collection[QualifiedName] = ()) -> WholeTable:
+def whole_table(table: TableDefinition, existing: Collection[QualifiedName] = ()) -> WholeTable:
     """Collect the partitions, sequences, indexes, links and dependents of `table` from its dump.
 
     Sequences in `existing` are left out, because the database still has them.

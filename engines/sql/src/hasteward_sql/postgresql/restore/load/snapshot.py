@@ -16,9 +16,9 @@ from hasteward import (
     StepDone,
     Unproven,
     Workers,
+    counted,
     short,
 )
-from hasteward_sql.formatting import counted
 from hasteward_sql.postgresql.collect.client import SETTINGS, application_name, feed_section, query
 from hasteward_sql.postgresql.facts.memberships import grant_or_fallback, grants_in_order
 from hasteward_sql.postgresql.facts.quoting import literal

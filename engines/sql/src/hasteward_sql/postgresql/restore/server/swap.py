@@ -11,9 +11,9 @@ from hasteward import (
     RunFailed,
     StepDone,
     Warned,
+    counted,
     short,
 )
-from hasteward_sql.formatting import counted
 from hasteward_sql.postgresql.collect.client import (
     NO_TRIGGERS,
     SETTINGS,

@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from hasteward import EngineContext, Refused, RunFailed
-from hasteward_sql.formatting import counted, some
+from hasteward import EngineContext, Refused, RunFailed, counted
+from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import literal

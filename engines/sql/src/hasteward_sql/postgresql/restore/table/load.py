@@ -16,7 +16,7 @@ from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import Chunks
-from hasteward_sql.postgresql.facts.table.definition import DumpedTable
+from hasteward_sql.postgresql.facts.table.definition import TableDefinition
 from hasteward_sql.postgresql.facts.table.links import Link
 from hasteward_sql.postgresql.facts.table.names import QualifiedName, names_in
 from hasteward_sql.postgresql.restore.edits.attempts import parse_report
@@ -56,7 +56,7 @@ _UNDEFINED = ("3F000", "42P01", "42703", "42883", "42704")
 class TableBuild:
     """How the dumped `table` becomes the live table `name` of `owner`."""
 
-    table: DumpedTable
+    table: TableDefinition
     name: str
     owner: str
     #: The staging schemas in which it is built.

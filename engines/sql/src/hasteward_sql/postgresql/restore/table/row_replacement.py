@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
-from hasteward import EngineContext, Plan, PutBack, Refused, Reversal, RunFailed, Step
-from hasteward_sql.formatting import counted, some
+from hasteward import EngineContext, Plan, PutBack, Refused, Reversal, RunFailed, Step, counted
+from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.marks import AddedTable, RestoreRecord, RowsOf
 from hasteward_sql.postgresql.facts.statements import Chunks
-from hasteward_sql.postgresql.facts.table.definition import DumpedTable
+from hasteward_sql.postgresql.facts.table.definition import TableDefinition
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX, kept_schema
 from hasteward_sql.postgresql.restore.load.database import with_longer_stall_timeout
@@ -103,7 +103,7 @@ class RowReplacement:
         if table.publishes_new_tables and self.kept:
             yield "discard the kept rows before you create or refresh a subscription to all tables"
 
-    def build(self, context: EngineContext, dumped: DumpedTable) -> TableBuild:
+    def build(self, context: EngineContext, dumped: TableDefinition) -> TableBuild:
         """Return how the rows of `dumped` are loaded. None of the backup's definitions is used."""
         check_columns(self.table, dumped.signatures, since="the backup", rows_at=_IN_THE_BACKUP)
         staging = f"{NEW_PREFIX}{context.run.job}"

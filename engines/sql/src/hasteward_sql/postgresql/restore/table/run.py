@@ -22,13 +22,13 @@ from hasteward import (
     RestoreSource,
     Reversal,
     Step,
+    counted,
+    rounded_size,
 )
-from hasteward_sql.formatting import counted, rounded_size
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import decoded, printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.table.definition import DumpedTable as Table
-from hasteward_sql.postgresql.facts.table.definition import find_table
+from hasteward_sql.postgresql.facts.table.definition import TableDefinition, find_table
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import ObjectPrivileges, read_privileges
 from hasteward_sql.postgresql.facts.table.related_objects import WholeTable, whole_table
@@ -99,7 +99,7 @@ class DumpedTable:
     of the ``sequences`` section, which only the dump of a standby has.
     """
 
-    table: Table
+    table: TableDefinition
     whole: WholeTable | None
     rights: Mapping[QualifiedName, ObjectPrivileges]
     sequences: str
@@ -351,7 +351,7 @@ def _prepare_addition(
     return build, [*notes, *dropped.notes()]
 
 
-def _build_for_copy(table: Table, staging: str, name: str, owner: str) -> TableBuild:
+def _build_for_copy(table: TableDefinition, staging: str, name: str, owner: str) -> TableBuild:
     """Return how the columns and rows of `table` are loaded in the schema `staging` and become `name`."""
     staged = QualifiedName(staging, staging)
     moved = QualifiedName(table.schema, staging)

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, InvalidInput, Refused, RunFailed, some_of
-from hasteward_sql.formatting import counted
+from hasteward import EngineContext, InvalidInput, Refused, RunFailed, counted, some_of
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import (
