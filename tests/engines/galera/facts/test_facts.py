@@ -11,6 +11,7 @@ from hasteward_galera.facts.galera import (
     parse_gvwstate,
     parse_recovered,
     parse_server,
+    parse_volume,
     position,
 )
 
@@ -70,3 +71,8 @@ def test_a_server_without_galera_is_no_member() -> None:
 def test_a_server_that_refuses_says_why() -> None:
     with pytest.raises(ValueError, match="Access denied"):
         parse_server(Answer(1, "ERROR 1045 (28000): Access denied for user 'root'@'localhost'"))
+
+
+def test_a_line_of_df_without_the_size_is_reported_with_its_text() -> None:
+    with pytest.raises(ValueError, match="df printed '10 90 10% /data'"):
+        parse_volume(Answer(0, "10 90 10% /data"))

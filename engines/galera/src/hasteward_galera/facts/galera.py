@@ -17,7 +17,7 @@ _RECOVERED = re.compile(r"WSREP: Recovered position: ([0-9a-f-]{36}):(-?\d+)")
 _PRIMARY_VIEW = "3"
 #: a higher seqno is impossible and means damage
 _MAX_SEQNO = 1_000_000_000_000
-_DF_FIELDS = 4
+_DF_FIELDS = 5
 #: the exit status with which the script reports a missing file
 _FILE_MISSING = 3
 #: exit statuses of a server that has skipped the recovery, could not be run, or was interrupted or killed
