@@ -1,0 +1,52 @@
+"""The table of moved modules and names."""
+
+from __future__ import annotations
+
+import importlib
+import subprocess
+import sys
+from pathlib import Path
+from pkgutil import resolve_name
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+TABLES = [*ROOT.glob("*/src/*/deprecated.py"), *ROOT.glob("engines/*/src/*/deprecated.py")]
+
+
+@pytest.mark.no_cover
+@pytest.mark.parametrize("package", sorted(file.parent.name for file in TABLES))
+def test_every_row_leads_somewhere(package: str) -> None:
+    rows = vars(importlib.import_module(f"{package}.deprecated"))
+
+    for old_module in rows.get("MOVED", {}) | rows.get("MERGED", {}):
+        if not old_module.endswith("*"):
+            importlib.import_module(f"{package}.{old_module}")
+    for module_name, old_names in rows["MOVED_NAMES"].items():
+        module = importlib.import_module(f"{package}.{module_name}")
+        assert [name for name in old_names if not hasattr(module, name)] == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("hasteward.pipelines.restore:restore", "hasteward.pipelines.restore.run:restore"),
+        ("hasteward.operations.restore:restore", "hasteward.pipelines.restore.run:restore"),
+        ("hasteward_sql.mysql.client:Server", "hasteward_sql.mysql.collect.client:Server"),
+        ("hasteward_cnpg.plan.acts:Kind", "hasteward_cnpg.plan.acts:StepKind"),
+    ],
+    ids=["now a package", "moved twice", "of an engine", "renamed"],
+)
+def test_an_old_name_works_as_the_first_import_of_a_program(old: str, new: str) -> None:
+    script = f"from pkgutil import resolve_name; print(resolve_name({old!r}) is resolve_name({new!r}))"
+
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
+
+    assert (done.stdout, done.stderr) == ("True\n", "")
+
+
+def test_a_name_that_never_existed_is_an_ordinary_error() -> None:
+    with pytest.raises(AttributeError, match="no attribute 'nothing'"):
+        resolve_name("hasteward.pipelines.restore:nothing")
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module("hasteward.operations.nothing")
