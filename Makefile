@@ -16,7 +16,7 @@ PYTEST_ARGS ?=
 PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 BENCH_ARGS ?=
 SOURCES := core/src $(wildcard engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
-	tests/compatibility/hasteward-ledger/src tools/whole.py
+	tools/whole.py
 PYTHON := core engines console docs/conf.py tests tools $(wildcard bench)
 SCRIPTS := $(filter-out %.py %__pycache__,$(wildcard tools/*))
 

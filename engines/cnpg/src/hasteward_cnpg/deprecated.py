@@ -42,6 +42,7 @@ MOVED_NAMES = {
     "dump.choose": {"Choice": "ChosenMember", "staleness": "staleness_gaps"},
     "facts.archive": {"first_point": "first_recoverability_point", "since_first": "retained_backups"},
     "facts.capture": {"State": "FilesState"},
+    "facts.capacity": {"human": "hasteward.rounded_size"},
     "facts.files": {"Look": "DirectoryInspection", "Start": "WalStart", "parse_look": "parse_inspection"},
     "facts.lineage": {"past": "stretches_past"},
     "facts.native": {"Declared": "DeclaredMethod", "declared": "declared_methods"},

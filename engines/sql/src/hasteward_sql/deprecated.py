@@ -67,7 +67,7 @@ MOVED = {
     "mysql.recovery.access": "mysql.recovery.table_access",
     "mysql.recovery.bases": "mysql.recovery.base_backups",
     "mysql.recovery.choice": "mysql.recovery.base_choice",
-    "mysql.recovery.lacking_objects": "mysql.recovery.skipped_objects",
+    "mysql.recovery.lacking_objects": "mysql.recovery.missing_keys",
     "mysql.recovery.log_events": "mysql.recovery.binlog.log_events",
     "mysql.recovery.logs": "mysql.recovery.binlog.logs",
     "mysql.recovery.mysql_events": "mysql.recovery.binlog.mysql_events",

@@ -181,7 +181,7 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     """Diagnose a majority that is lost for good, is lost for now, or cannot spare another voter."""
     remaining = analysis.survival
     if remaining is not None and remaining.lost:
-        survivor = remaining.candidates[0]
+        survivor = remaining.fit[0]
         ordinal = next(member.ordinal for member in evidence.members if member.name == survivor.name)
         return [
             Diagnosis(

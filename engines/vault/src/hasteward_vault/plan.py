@@ -146,7 +146,7 @@ def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis,
     """
     name = target.member
     remaining = analysis.survival
-    candidates = remaining.candidates if remaining is not None else ()
+    candidates = remaining.fit if remaining is not None else ()
     survivor = next((candidate for candidate in candidates if candidate.name == name), None)
     member = evidence.member(name)
     if remaining is None or survivor is None or survivor.peer is None or member is None:

@@ -70,7 +70,7 @@ def test_nothing_is_lost_while_a_member_may_return_with_data(
 ) -> None:
     found = left(survivor(0, peers=peers), empty(1), third)
 
-    assert (found.lacks_majority, found.lost) == (True, False)
+    assert (found.short, found.lost) == (True, False)
     assert found.open == (Question(Uncertainty.MAY_RETURN, f"bao-2 {why}", "bao-2"),)
 
 
@@ -85,7 +85,7 @@ def test_a_peer_outside_the_stateful_set_is_not_given_up() -> None:
     [(4, 10, ["bao-0"]), (3, 51, ["bao-0"]), (3, 50, ["bao-1", "bao-0"]), (2, 99, ["bao-1"])],
 )
 def test_the_later_term_wins_and_then_the_longer_log(term: int, index: int, fit: list[str]) -> None:
-    assert [one.name for one in left(survivor(0, term, index), survivor(1), empty(2)).candidates] == fit
+    assert [one.name for one in left(survivor(0, term, index), survivor(1), empty(2)).fit] == fit
 
 
 @pytest.mark.parametrize(

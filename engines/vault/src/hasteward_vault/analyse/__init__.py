@@ -93,7 +93,7 @@ def analyse(evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> Analysis:
 
     questions = _open_questions(evidence, claiming, leading, claimant, quorum)
     remaining = survival(evidence, questions)
-    if remaining is not None and remaining.lacks_majority:
+    if remaining is not None and remaining.short:
         questions += remaining.open
     leader = leading[0].name if not questions and leading else ""
     authority, reason = _decide_authority(questions, leader, quorum, remaining)

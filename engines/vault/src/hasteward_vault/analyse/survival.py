@@ -42,7 +42,7 @@ class Survival:
     open: tuple[Question, ...]
 
     @property
-    def lacks_majority(self) -> bool:
+    def short(self) -> bool:
         """Whether the survivors alone are too few for a majority."""
         votes = sum(survivor.peer is not None and survivor.peer.voter for survivor in self.survivors)
         return votes < self.voters // 2 + 1
@@ -50,10 +50,10 @@ class Survival:
     @property
     def lost(self) -> bool:
         """Whether the majority is proven to be lost for good."""
-        return self.lacks_majority and not self.open
+        return self.short and not self.open
 
     @property
-    def candidates(self) -> tuple[Survivor, ...]:
+    def fit(self) -> tuple[Survivor, ...]:
         """The survivors that could bootstrap the cluster: they are peers, and have the latest log."""
         latest_end = self.survivors[0].log.end
         return tuple(
@@ -105,7 +105,7 @@ def survival(evidence: Evidence, questions: tuple[Question, ...]) -> Survival | 
             case Unread(text):
                 may_return.append(Question(Uncertainty.MAY_RETURN, text, member.name))
     remaining = Survival(len(newest.voters), tuple(survivors), tuple(gone), tuple(may_return))
-    return remaining if remaining.candidates else None
+    return remaining if remaining.fit else None
 
 
 def bootstrap_candidate(remaining: Survival | None, name: str) -> Survivor | None:
@@ -115,7 +115,7 @@ def bootstrap_candidate(remaining: Survival | None, name: str) -> Survivor | Non
     """
     if remaining is None or not remaining.lost:
         return None
-    return next((survivor for survivor in remaining.candidates if survivor.name == name), None)
+    return next((survivor for survivor in remaining.fit if survivor.name == name), None)
 
 
 def _has_data(member: MemberEvidence) -> bool:

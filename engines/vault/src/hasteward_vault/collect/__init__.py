@@ -193,16 +193,15 @@ def _query_local_server(
     return parts
 
 
-def read_raft(
-    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, name: str
-) -> Reading[Raft]:
+def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name: str) -> Reading[Raft]:
     """Read the Raft configuration from a server that claims to lead, and renew the token if that is due.
 
+    `found` describes the cluster's StatefulSet.
     Returns InvalidToken if the server does not know the token, Forbidden if the token only lacks the
     permission, and Unread for any other failure.
     """
     source = f"the Raft configuration of {name}"
-    pod = pod_of(cluster, name, stateful_set.container)
+    pod = pod_of(cluster, name, found.container)
     parts: Mapping[str, Answer] = {}
     try:
         token_access = access(context, cluster)

@@ -7,8 +7,8 @@ from hasteward import Refused, RestoreOptions, SkippedObject
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts
 from hasteward_sql.mysql.facts.manifest import DoubtEntry
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
+from hasteward_sql.mysql.recovery.missing_keys import doubt_owners
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
-from hasteward_sql.mysql.recovery.skipped_objects import doubt_owners
 
 FILL = "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())"
 TRIGGER = "CREATE DEFINER=`a`@`%` TRIGGER g BEFORE INSERT ON p FOR EACH ROW"

@@ -22,10 +22,10 @@ from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
 from hasteward_sql.mysql.recovery.doubts import TableDoubt
 from hasteward_sql.mysql.recovery.initial_doubts import ReplayStart, read_cascades, read_start
+from hasteward_sql.mysql.recovery.missing_keys import doubt_owners
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
-from hasteward_sql.mysql.recovery.skipped_objects import doubt_owners
 from hasteward_sql.mysql.restore.server.checks import read_global_variables
 
 

@@ -66,9 +66,9 @@ class Destination:
     check_unchanged: UnchangedCheck
     disposable: bool = False
 
-    def surveyed(self, server: ServerSurvey) -> Destination:
+    def surveyed(self, found: ServerSurvey) -> Destination:
         """Return this destination with the digest algorithm that the survey found, which verifies uploads."""
-        return replace(self, login=replace(self.login, algorithm=server.algorithm))
+        return replace(self, login=replace(self.login, algorithm=found.algorithm))
 
 
 @dataclass(frozen=True, slots=True)
