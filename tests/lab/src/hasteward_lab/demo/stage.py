@@ -82,8 +82,8 @@ class Stage:
                 env=self.environment,
                 check=False,
             )
-        for line in (done.stderr + done.stdout).splitlines():
-            self._print(line)
+        for output_line in (done.stderr + done.stdout).splitlines():
+            self._print(output_line)
         if done.returncode not in expect:
             raise LabError(f"`{line}` ended with {done.returncode}, expected {' or '.join(map(str, expect))}")
         return done.stdout
