@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, EngineContext, InvalidInput, Kind, OptionSpec
+from typing import TYPE_CHECKING
+
+from hasteward import InvalidInput, Kind, OptionSpec
+
+if TYPE_CHECKING:  # `--help` imports this module, and does not need the ports
+    from hasteward import ClusterRef, EngineContext
 
 NAME = "victoriametrics"
 #: the name of a backup: when its run began, and a part of the run's id
