@@ -14,7 +14,7 @@ from slices import STARTS, slice_of
     ("file", "number"),
     [
         ("architecture/test_mutants.py", 28),
-        ("console/test_browser.py", 1),
+        ("console/web/test_browser.py", 1),
         ("engines/cnpg/on_lab/test_stopping.py", 10),
         ("engines/cnpg/on_lab/test_walks.py", 11),
         ("unheard_of/test_new.py", 27),

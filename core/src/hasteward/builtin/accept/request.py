@@ -35,7 +35,7 @@ class AcceptedData(Result):
 
 @dataclass(frozen=True, slots=True)
 class AcceptData(Result):
-    """The result of `record_acceptance`. `unread` are the configured repositories that were not selected."""
+    """The result of ``accept``. `unread` are the configured repositories that were not selected."""
 
     cluster: ClusterData
     repositories: tuple[AcceptedData, ...]

@@ -1,4 +1,4 @@
-"""Parses the output of the script in `hasteward_cnpg.collect.wal`."""
+"""Parses the output of the WAL script in `collect.deep_triage`."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ WAITING = "hasteward_waiting"
 SWAPPED = "hasteward_swapped"
 #: comment of a placeholder table or sequence, which exists only during a restore
 PLACEHOLDER = "hasteward: stands in while a restore works"
-#: the checks and triggers that keep writes from a table during a restore; see `barriers`
+#: the checks and triggers that keep writes from a table during a restore; see `write_barriers`
 BARRIER_PREFIX = "hasteward_closed_"
 SYSTEM = ("information_schema", "performance_schema", "mysql", "sys")
 #: our account in the scratch server of a recovery; it has no password, and must get into no dump

@@ -39,7 +39,7 @@ class SchemaEntry(SpansEntry):
     rounded: NotRequired[list[str]]
     #: the tables that have triggers
     triggered: NotRequired[list[str]]
-    #: whether a restore had left it incomplete, so that its tables may have `barriers`
+    #: whether a restore had left it incomplete, so that its tables may have `write_barriers`
     incomplete: NotRequired[bool]
 
 

@@ -1,4 +1,5 @@
 """Point-in-time recovery.
 
-`pgbackrest` recovers on a host. `history`, `live`, `plan` and `recovered` serve any kind of archive.
+`pgbackrest` recovers on a host. `history`, `live_server`, `plan` and `recovered_server` serve any kind of
+archive.
 """

@@ -19,7 +19,7 @@ class Notes(StrEnum):
     """The settings in which a session keeps notes, one on each line."""
 
     WARNINGS = "hasteward.notes"
-    #: See `skipping`.
+    #: See `skipped_objects`.
     SKIPS = "hasteward.skips"
 
     @property
@@ -160,7 +160,7 @@ class AttemptedContent:
         elif is_unfinished(statement):
             self._unfinished = statement
             return b""
-        elif not statement.startswith(b"DO "):  # A DO block from `skipping` handles its own failure.
+        elif not statement.startswith(b"DO "):  # A DO block from `skipped_objects` handles its own failure.
             essential = _ESSENTIAL_TO_TABLE.match(statement)
             table = b"".join(essential.groups(b"")) if essential else b""
             statement = attempt(statement, label_of(statement), table)

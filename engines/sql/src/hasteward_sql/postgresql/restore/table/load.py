@@ -1,7 +1,7 @@
 """Loads one table into a live database.
 
 The table is built in staging schemas. After its digest is verified, one transaction moves it to its place.
-The `Record` says how far the load has come, so that the next run or an undo can remove the schemas.
+The `RestoreRecord` says how far the load has come, so that the next run or an undo can remove the schemas.
 """
 
 from __future__ import annotations

@@ -57,7 +57,7 @@ def replacement_script(
     """Return the script that moves the live rows into the schema `old`, and copies those of `source` in.
 
     It waits `seconds` for each lock. Wherever it stops,
-    `hasteward_sql.mysql.restore.table.row_replacement.journal.settle` can end the work.
+    `journal.settle` can end the work.
     """
     closed = table.tables_to_close(server)
     sql = script([*copying_session_sql(server, table, seconds), *_lock_sql(server, table, source, old)])
