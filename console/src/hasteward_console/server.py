@@ -52,7 +52,11 @@ def _host_for_url(listen_host: str) -> str:
 
 
 def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Site, Guard, str]:
-    """Return the site, the application, and a generated login token ("" if logins are configured)."""
+    """Build the console from its settings, without listening yet.
+
+    Return the site, the ASGI application, and a generated login token ("" if logins are configured).
+    `loopback` says that only this machine will be able to connect.
+    """
     settings = inputs.settings
     url = _public_url(settings.text("public_url"))
     logins, token = _logins(inputs, run, loopback=loopback)
@@ -96,9 +100,10 @@ def _public_url(text: str) -> str:
 
 
 def _logins(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Logins, str]:
-    """Return the configured logins and "", or else a login for the local user and its generated token.
+    """Return who may log in, and the token to print at the start.
 
-    Raise InvalidInput if no login is configured although other machines can connect.
+    With --tokens-file or --proxy, that token is "". Without them, a token is generated for the local user,
+    but only if the console listens on `loopback`; otherwise InvalidInput is raised.
     """
     settings = inputs.settings
     proxy = None
@@ -107,7 +112,7 @@ def _logins(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Lo
     if file := settings.text("tokens_file"):
         return Logins(TokensFile(Path(file).expanduser(), run.warn), proxy), ""
     if proxy:
-        return Logins(dict, proxy), ""
+        return Logins(dict, proxy), ""  # `dict()` is empty: nobody has a token
     if not loopback:
         raise hw.InvalidInput(
             f"--listen {settings.text('listen')} is open to other machines, and no login is configured",
@@ -130,7 +135,7 @@ def _drop_per_run_variables(declarations: Declarations, run: hw.Execution) -> No
     variables = {"HASTEWARD_REPORT"}
     for command in declarations.specs:
         for setting in declarations.settings(command).values():
-            if not setting.in_file:
+            if not setting.in_file:  # what the configuration file may not set is meant for a single run
                 variables.update(setting.env)
     for variable in sorted(variables):
         if os.environ.pop(variable, None) is not None:

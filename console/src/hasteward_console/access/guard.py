@@ -77,6 +77,7 @@ class Guard:
             return
 
         async def replay_body() -> Message:
+            # the size check has consumed the body, so the application gets our copy first
             return unread.pop() if unread else await receive()
 
         await self.app(scope, replay_body, with_headers)
@@ -104,7 +105,8 @@ class Guard:
         elif site is not None:
             is_allowed = site in {"same-origin", "none"} or is_link
         else:
-            # browsers name the origin of every POST, and scripts have a token
+            # Browsers name the origin of every POST, so this should be a script. It must not change
+            # anything with a login that a browser would add by itself.
             is_allowed = (
                 request.method == "GET"
                 or _bearer_token(request) is not None

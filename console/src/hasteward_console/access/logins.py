@@ -86,7 +86,7 @@ def read_tokens(path: Path) -> dict[bytes, User]:
 
 
 class TokensFile:
-    """The tokens of a file as it is now. While it is invalid, nobody has a token."""
+    """The logins of --tokens-file, read again at each call. An invalid file accepts no token."""
 
     def __init__(self, path: Path, warn: Callable[[str, str], None]) -> None:
         """Raise InvalidInput if the file is invalid at the start, and warn if other users can access it."""
@@ -132,7 +132,7 @@ class Proxy:
 
     def named(self, peer: str, values: Sequence[str]) -> str:
         """Return the user name in the header's `values` if `peer` is the proxy's address, otherwise ""."""
-        # of two headers, one may be the client's own
+        # if there are several names, the client may have forged one of them
         if len(values) != 1 or not _NAME.fullmatch(values[0]) or "," in values[0]:
             return ""
         return values[0] if any(ip_address(peer) in network for network in self.networks) else ""
@@ -150,6 +150,7 @@ class Logins:
     """The tokens and the sessions of browsers. A session ends with its token, or with the console."""
 
     def __init__(self, tokens: Callable[[], dict[bytes, User]], proxy: Proxy | None = None) -> None:
+        """`tokens` returns the current users by token digest. It is called for every lookup."""
         self.proxy = proxy
         self._tokens = tokens
         #: the token's digest and the expiry time, by the digest of the session's secret

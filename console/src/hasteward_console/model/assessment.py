@@ -48,7 +48,10 @@ def uncovered_in(status: hw.Json, common: Sequence[str]) -> list[Uncovered]:
 
 
 def _with_common_flags(command: str, common: Sequence[str]) -> str:
-    """Append the `common` flags to a hasteward command, unless it already names a configuration file."""
+    """Append `common`, the console's own ``--config FILE``, to a suggested command, so that it can be pasted.
+
+    Commands of other programs, and those that already name a configuration file, stay as they are.
+    """
     is_lacking = common and command.startswith("hasteward ") and "--config" not in command
     return f"{command} {shlex.join(common)}" if is_lacking else command
 
@@ -62,7 +65,10 @@ def by_cluster(reasons: Iterable[Reason]) -> Mapping[str, Sequence[Reason]]:
 
 
 def protection_by_policy(policy: hw.Json | None, reasons: Sequence[Reason]) -> Protection | None:
-    """Return a cluster's backup state by its `policy` in ``get status``; None if nothing is scheduled."""
+    """Return a cluster's backup state by its `policy` in ``get status``; None if nothing is scheduled.
+
+    `reasons` say why the cluster needs attention. Any that is not about its health makes the state "late".
+    """
     backup_problem = next((reason.message for reason in reasons if not reason.of_health), "")
     if not policy or not (policy["name"] or policy["nextRun"] or backup_problem):
         return None
@@ -95,7 +101,8 @@ def overview_of(
     """Build the overview, worst cluster first. Reasons that no cluster shows are listed separately."""
     clusters = tuple(sorted(clusters, key=_worst_first))
     shown = {reason for cluster in clusters for reason in cluster.reasons}
-    # two answers measure the free space of a repository at different moments
+    # Remove duplicates. For a repository the message is not compared, because two commands that
+    # measure its free space at different moments report different numbers.
     other_reasons = {
         (reason.cluster, reason.about, reason.code, reason.repository or reason.message): reason
         for reason in reasons

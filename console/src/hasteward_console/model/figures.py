@@ -51,7 +51,10 @@ def lanes(triage: hw.Json) -> list[Lane]:
 
 
 def _is_on_shared_history(member: hw.Json, triage: hw.Json) -> bool:
-    """Whether a member without a branch is known not to have diverged. It may just not have been read."""
+    """Whether triage has shown that this member, for which it reports no branch, has not diverged.
+
+    Having no branch is not enough: a member that could not be read has none either.
+    """
     if triage["authority"] == "provable" or member["details"].get("follows"):
         return True
     return member["member"] in triage["newest"]

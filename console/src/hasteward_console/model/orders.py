@@ -90,12 +90,16 @@ class Declarations:
     """The commands that the console offers, as their plugins declare them."""
 
     def __init__(self, specs: Iterable[hw.CommandSpec]) -> None:
+        """Load those of the installed commands (`specs`) that the console offers, and build their request
+        models.
+        """
         self.specs = {
             declared.name: declared for declared in specs if declared.name in ACTS or declared.name in READS
         }
         self._commands: dict[str, hw.Command] = {}
         for name, spec in self.specs.items():
             command = _imported(spec.target)
+            # `plain` is a command's form without its special flag, such as `diff` without --rows
             self._commands[name] = command.plain.command if command.plain else command
         for act, (name, _flag) in FLAGGED.items():
             self.specs[act] = self.specs[name]
@@ -121,6 +125,7 @@ class Declarations:
         fields: dict[str, Any] = {}
         for name in names:
             description = descriptions.get(name) or settings[name].help
+            # the subject is required: the cluster, or the repository if the command takes no cluster
             is_required = name == "cluster" or "cluster" not in names
             field = Field(... if is_required else None, description=description)
             fields[name] = (_field_type(name, settings.get(name)), field)

@@ -148,7 +148,10 @@ class Cluster(hw.Result):
 
     @property
     def title(self) -> str:
-        """The name that pages show and users type to confirm: the table's name, else the cluster's."""
+        """The name that pages show and users type to confirm.
+
+        It is the NAME of ``[clusters.NAME]`` in the configuration file, or else the cluster's own name.
+        """
         return self.name if self.key == self.full_name else self.key
 
     @property
@@ -246,6 +249,7 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
 
 
 def _is_backed_up_by_hand(row: hw.Json) -> bool:
+    """Whether a row of ``get status --fleet`` has backups, but no schedule to judge their age by."""
     return row["state"] == "unknown" and bool(row["lastProven"]) and not row["schedule"]
 
 
@@ -254,7 +258,10 @@ def _times_in(rows: Sequence[hw.Json], field: str) -> list[datetime]:
 
 
 def _freshness(row: hw.Json) -> tuple[datetime, bool]:
-    """Return a sort key by the last backup. In a tie the original beats a copy: it gets new backups first."""
+    """Return the key that sorts a cluster's repositories (a `row` each) by their last proven backup.
+
+    In a tie the original ranks above a repository of copies, because it gets new backups first.
+    """
     last_proven = parse_time(row["lastProven"]) or datetime.min.replace(tzinfo=UTC)
     return last_proven, not row.get("copied")
 
@@ -271,7 +278,7 @@ def policy_tasks(policy: hw.Json | None) -> tuple[ScheduledTask, ...]:
 
 def job_task(job: hw.ScheduledJob) -> ScheduledTask:
     """Return the scheduled task for a job of the configuration file."""
-    # a job that has never run here may be another machine's, and its backups tell their schedule
+    # a job that has never run here may belong to another machine, so no next run is promised for it
     due = job.next if job.last else None
     return ScheduledTask(
         f"job {job.name}", job.command, job.repository, job.schedule, job.zone, due, job.keeps

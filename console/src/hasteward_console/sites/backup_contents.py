@@ -33,13 +33,17 @@ def place_of(name: str) -> Words:
 
 
 def restorable(entry: dict[str, Any]) -> bool:
-    """Whether the console can restore this entry of a listing."""
+    """Whether the console can restore this entry of ``ls`` on its own.
+
+    ``entry["restore"]`` holds the restore settings for it, or None. They come from a backup, so they may only
+    select data.
+    """
     return entry["restore"] is not None and entry["restore"].keys() <= _SELECTION_SETTINGS
 
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """One page of an entry of a backup. Without `entry`, that is the backup itself."""
+    """A query for one page of ``ls``: what `entry` holds in a backup of `source`, or its top level for ""."""
 
     site: Site
     source: Cluster
@@ -101,7 +105,8 @@ class Contents:
             raise refused("console.not_alone", message, entry["note"])
         values = {**entry["restore"], "snapshot": answer.data["snapshot"]}
         if saved_paths := values.get("path"):
-            # the flag overrides the configuration, and a backup must not choose where files are written
+            # Keep only the target's configured directories: --path would override the configuration,
+            # and a backup must not choose where files are written.
             layout = self.site.layout(target)
             values["path"] = [path for path in saved_paths if layout and path in layout.selection]
             if not values["path"]:

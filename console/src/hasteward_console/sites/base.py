@@ -103,7 +103,8 @@ class Site(ABC):
     def layout(self, cluster: Cluster) -> hw.DumpLayout | None:
         """Return the format and features of the cluster's backups, or None if they are not known.
 
-        The cluster's options are not at hand, so this looks for the engine option that gives its kind.
+        The layout depends on the cluster's engine options, but only its `kind` (such as PostgreSQL) is known
+        here. So each choice of each option is tried until one results in that kind.
         """
         plugins = self._inputs.execution.plugins
         with contextlib.suppress(hw.HastewardError):
@@ -117,8 +118,9 @@ class Site(ABC):
         return None
 
     def recovers(self, cluster: Cluster) -> list[str]:
-        """Return the cluster's targets for point-in-time recovery: "time", "before" a transaction, or
-        none.
+        """Return the kinds of point-in-time recovery that the cluster supports, if any.
+
+        "time" recovers to a moment, and "before" to just before a transaction.
         """
         layout = self.layout(cluster)
         if not (cluster.reachable and layout and (layout.recovers_in_pods or self._is_on_a_host(cluster))):
@@ -148,6 +150,7 @@ class Site(ABC):
         """Return the arguments that run `command` on a cluster, a repository or both."""
         words: Words = FLAGGED.get(command) or tuple(command.split())
         if cluster is not None and cluster.key != cluster.full_name:
+            # the key is its name in the configuration file, which supplies engine and namespace
             words += flag("cluster", cluster.key)
         elif cluster is not None:
             words += flag("engine", cluster.engine) + flag("namespace", cluster.namespace)
@@ -187,7 +190,10 @@ class Site(ABC):
 
     @abstractmethod
     async def survey(self, *, whole: bool) -> None:
-        """Renew `overview`. Unless it is `whole`, what a run does not change may be left as it is."""
+        """Read `overview` again.
+
+        `whole` is False for the quick refresh after a run, which may skip slow parts such as the triage.
+        """
 
     @abstractmethod
     def triage(self, cluster: Cluster) -> Answer | None:
@@ -198,8 +204,9 @@ class Site(ABC):
         """Return the backups of a cluster."""
 
     def kept(self, cluster: Cluster) -> Answer | None:
-        """Return the former data that restores have kept. By default, the answer has only the command
-        line.
+        """Return the answer of ``get kept``: the former data that restores have kept.
+
+        This default runs nothing. Its answer has only the command line, for the user to run.
         """
         return Answer(self.processes.line(self.words("get kept", cluster)), datetime.now(UTC))
 

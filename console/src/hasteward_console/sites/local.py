@@ -28,7 +28,7 @@ from hasteward_console.model.problem import Problem, refused, unknown
 from hasteward_console.sites.base import SURVEY_TIMEOUT, Draft, Listing, Site, status_words
 from hasteward_console.sites.processes import Answer, Processes, Words, flag
 
-#: the name of the repository that has no table; requests never name a location
+#: stands for the repository that has no ``[repositories.NAME]``, because requests never name a location
 DEFAULT = "(default)"
 #: the repositories of one cluster whose backups its page lists
 _MAX_LISTED_REPOSITORIES = 4
@@ -43,7 +43,10 @@ def _repository_flag(name: str) -> Words:
 
 
 def _only_named_clusters(status: hw.Json) -> hw.Json:
-    """Reduce an answer of ``get status`` to the clusters that have a table in the configuration file."""
+    """Reduce an answer of ``get status`` to the clusters that the configuration file names.
+
+    ``row["table"]`` is the NAME of the cluster's ``[clusters.NAME]``, if it has one.
+    """
     rows = [row for row in status["clusters"] if row["table"]]
     named = [row["cluster"] for row in rows]
     reasons = [reason for reason in status["reasons"] if reason["cluster"] in named]
@@ -80,7 +83,7 @@ class LocalSite(Site):
         self._runs = hw.Runs()
         self.acts = tuple(command for command in ACTS if command in declarations.specs)
         self.reads = tuple(command for command in READS if command in declarations.specs)
-        #: the inputs and the request of each named cluster, by the name of its table
+        #: the inputs and the request of each ``[clusters.NAME]`` of the configuration file, by NAME
         self._tables: dict[str, hw.Inputs] = {}
         self._named: dict[str, hw.ClusterRequest] = {}
         #: the rows of `get status` by key, and the clusters that have backups by their full names
@@ -143,9 +146,10 @@ class LocalSite(Site):
         return tables, jobs, errors
 
     async def _ask_status(self, *flags: str) -> Answer:
-        """Run ``get status``, and merge in the named clusters of other namespaces.
+        """Run ``get status`` with `flags`, and add the configuration file's clusters of other namespaces.
 
-        With a namespace the command leaves those clusters out, but the console shows them.
+        If the console has a --namespace, the command leaves those clusters out, so it is run again for each
+        of their namespaces. A machine without Kubernetes is not a problem.
         """
         answer = await self.processes.ask((*self.surveys[0], *flags), SURVEY_TIMEOUT)
         other_namespaces: set[str] = set()
@@ -190,9 +194,11 @@ class LocalSite(Site):
         self._rebuild_overview()
 
     def _store_health(self, rows: Mapping[str, hw.Json], time: datetime, problem: Problem | None) -> None:
-        """Store each cluster's health from the status `rows`; without a matching row it is "unread".
+        """Store each cluster's health from the `rows` of a ``get status`` that began at `time`.
 
-        The command reads the file anew, so the name of a table may by now mean another cluster, or none.
+        A cluster without a matching row becomes "unread". Either the command failed with `problem`, or the
+        configuration file has changed since the console started, and the name now means another cluster or
+        none.
         """
         self._health = {}
         problems = [problem] if problem else []
@@ -241,13 +247,13 @@ class LocalSite(Site):
     def _rebuild_overview(self) -> None:
         """Rebuild `overview` from the latest readings. It has no time until all sources have answered."""
         complete = self._readings.keys() == {"file", "status", "triage", "repositories"}
-        # the repositories alone judge only those clusters of which nothing else is known
+        # `--fleet` sees only backups, so its reasons count only for clusters that `get status` does not cover
         judged = {full_name(row["cluster"]) for row in self._status_rows.values()}
         if "status" not in self._readings:
             judged = {str(request.cluster) for request in self._named.values()}
         reasons = self._reasons + [reason for reason in self._fleet_reasons if reason.cluster not in judged]
         if judged and judged >= self._backed_up.keys():
-            # no other machine's backups are watched here, and `get status` knows which of ours are missing
+            # `get status` covers every cluster here and reports its missing backups, so this adds nothing
             reasons = [reason for reason in reasons if reason.code != "repository.empty"]
         self.overview = assessment.overview_of(
             min(time for time, _ in self._readings.values()) if complete else None,
@@ -321,7 +327,10 @@ class LocalSite(Site):
         return (*self._schedules.get(name, ()), *tasks)
 
     def _protection(self, key: str, name: str, reasons: Sequence[Reason]) -> Protection:
-        """Return a cluster's backup state: what the repositories show, corrected by its policy or jobs."""
+        """Return a cluster's backup state: what the repositories show, corrected by its policy or jobs.
+
+        `key` is the cluster's key in the overview, and `name` its ENGINE/NAMESPACE/NAME.
+        """
         policy = self._status_rows.get(key, {}).get("policy")
         promised = assessment.protection_by_policy(policy, reasons)
         stored = self._backed_up[name][1] if name in self._backed_up else None
@@ -346,7 +355,7 @@ class LocalSite(Site):
             return Protection()
         if not self._repositories or any(repository.state == "unread" for repository in self._repositories):
             return Protection("unknown", "no repository that could be read has a backup of it")
-        # `get status --fleet` lists every table that should have backups
+        # if a cluster of the configuration file should have backups, `--fleet` would have listed it
         state = "unscheduled" if key in self._named else "missing"
         return Protection(state, "no repository has a backup of it", days=("none",) * overview.DAYS)
 
@@ -354,7 +363,7 @@ class LocalSite(Site):
 
     def words(self, command: str, cluster: Cluster | None = None, repository: str = "") -> Words:
         """Return the arguments of a command. The repository defaults to one with the cluster's backups."""
-        # the command finds the repository of a table by itself, from the jobs
+        # for a cluster of the configuration file, the command finds the repository itself, from the jobs
         has_table = cluster is not None and cluster.key in self._named
         takes_repository = "repository" in (ACTS | READS).get(command, ())
         if takes_repository and not has_table:
@@ -366,8 +375,8 @@ class LocalSite(Site):
     def hint(self, text: str, cluster: Cluster) -> str:
         """Return a hint whose commands can be pasted, by adding the flags that they lack.
 
-        A suggested command names the cluster, but not the Kubernetes or host of its table, the configuration
-        file, or the repository.
+        A suggested command names the cluster, but not how to reach it, the configuration file, or the
+        repository.
         """
         lines = []
         for line in hw.pasteable(self._tables.get(cluster.key, self._inputs).settings, text):
@@ -389,7 +398,7 @@ class LocalSite(Site):
         return super().layout(cluster)
 
     def _is_on_a_host(self, cluster: Cluster) -> bool:
-        """Whether the cluster's table gives a command prefix (`via`), so that it is outside Kubernetes."""
+        """Whether the cluster is configured with a command prefix (`via`), and so is outside Kubernetes."""
         return cluster.key in self._named and self._named[cluster.key].via is not None
 
     def _default_repository(self, cluster: Cluster | None) -> str:
@@ -505,8 +514,9 @@ class LocalSite(Site):
         return await asyncio.to_thread(self._runs.cancel, run.id, asked_by=asked_by)
 
     def cancel_hint(self, run: hw.RunRecord) -> str:
-        """Explain a run that cannot be cancelled: its process serves other runs too, or is an older
-        version.
+        """Return the text for a run that cannot be cancelled.
+
+        Such a run shares its process with other runs, or was started by an older version.
         """
         del run
         return "This run only stops with its process, as those of serve --local do."

@@ -31,7 +31,7 @@ _VERSION = "v1alpha1"
 _KINDS = {"backup": "DatabaseBackup", "restore": "DatabaseRestore"}
 _RESOURCES = {kind: hw.Resource(_GROUP, _VERSION, f"{name.lower()}s") for kind, name in _KINDS.items()}
 _ASKED_BY = f"{_GROUP}/asked-by"
-#: a value of `confirm` that is no token, so that the object waits also if it replaces nothing
+#: a `spec.confirm` that matches no plan's token, so that even a restore that replaces nothing waits
 _WAIT = "wait"
 #: how commands name a BackupRepository
 _SCHEME = "kubernetes:"
@@ -156,7 +156,7 @@ class PublishedSite(Site):
         await self._withdraw(run)
 
     async def _withdraw(self, run: str) -> None:
-        """Delete a plan, unless somebody has confirmed it with kubectl."""
+        """Delete the object of an abandoned plan, unless somebody has confirmed it with kubectl meanwhile."""
         with contextlib.suppress(Denied, hw.HastewardError):
             if (await self._read_object(run))["spec"].get("confirm") == _WAIT:
                 await asyncio.to_thread(self._api.delete, *_address(run))
@@ -164,7 +164,7 @@ class PublishedSite(Site):
     async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:
         """Create the DatabaseBackup, or confirm the DatabaseRestore."""
         run, token = draft.ticket
-        if token:
+        if token:  # only a restore has a token; its object was created when it was planned
             body = await asyncio.to_thread(self._api.patch, *_address(run), {"spec": {"confirm": token}})
         else:
             resource, namespace, _name = _address(run)
@@ -271,7 +271,11 @@ def _awaits_confirmation(body: hw.Json) -> bool:
 
 
 def _run_record(body: hw.Json) -> hw.RunRecord:
-    """Convert a DatabaseBackup or DatabaseRestore to a run record. Awaiting confirmation counts as failed."""
+    """Convert a DatabaseBackup or DatabaseRestore to a run record.
+
+    An object that awaits confirmation again, as after an edit, will not go on by itself, so it counts as
+    failed.
+    """
     kind = body["kind"].removeprefix("Database").lower()
     metadata = body["metadata"]
     spec = body["spec"]

@@ -137,7 +137,8 @@ class Plans:
             values["at"] = hw.parse_moment(
                 values["at"], datetime.now(UTC), _parse_zone(zone), "--at"
             ).isoformat()
-        elif zone and "before" not in values:  # an empty form must not restore the latest backup
+        elif zone and "before" not in values:
+            # only the point-in-time form sends a zone; left empty, it must not restore the latest backup
             raise refused("setting.missing", "no point in time was given")
         if entry := values.pop("entry", ""):
             if values.keys() & {"database", "table"}:
@@ -155,7 +156,10 @@ class Plans:
         return pending.plan
 
     async def confirm(self, plan: str, name: str, user: User) -> hw.RunRecord:
-        """Start the run of a plan. A second confirmation starts nothing."""
+        """Start the run of the plan with this id. A second confirmation raises Denied.
+
+        `name` is what the user has typed: a plan that replaces data requires the cluster's name.
+        """
         async with self._starting:
             wanted = self.get(plan, user).name_to_type
             if wanted and name != wanted:
@@ -174,7 +178,7 @@ class Plans:
         record = await self.run(run)
         if record.state == "running":
             record = await self._site.cancel(record, _requester_name(user))
-            if record.id not in self._running:  # so that the pages show what it has left
+            if record.id not in self._running:  # started elsewhere: refresh the pages when it ends too
                 self._running[record.id] = asyncio.create_task(self._await_end(record.id))
         return record
 
@@ -187,7 +191,9 @@ class Plans:
             self._running.pop(run, None)
 
     async def run(self, run: str) -> hw.RunRecord:
-        """Return a run's record. If the run has just ended, drop cached answers, so no page shows stale
+        """Return a run's record.
+
+        If a run that we watch has ended, also free its slot and refresh the site, so that no page shows stale
         data.
         """
         record = await self._site.run(run)
@@ -205,7 +211,7 @@ class Plans:
     async def follow(self, run: str, offset: int) -> AsyncIterator[tuple[list[hw.Json], int]]:
         """Yield batches of new output lines with the next offset until the run ends. A batch may be empty."""
         while True:
-            # in this order, so that no line is written between the last reading and the end
+            # check the state before reading, or lines written just before the end could be missed
             ended = (await self.run(run)).state != "running"
             lines, offset = await self._site.lines(run, offset)
             yield lines, offset

@@ -28,6 +28,8 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
 
 
 def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) -> None:
+    """Add the restore and compare forms. A `zone` field makes a form ask for a point in time."""
+
     @routes.get("/restore")
     async def restore(
         request: Request, source: str, snapshot: str = "", repository: str = "", entry: str = ""

@@ -201,6 +201,7 @@ class _EventStream(StreamingResponse):
     """An event stream that always calls `ended`, even if the client leaves before the first event."""
 
     def __init__(self, events: AsyncIterator[str], ended: Callable[[Response], None]) -> None:
+        """`ended` is called with this response when it is over, to free its slot among the open streams."""
         super().__init__(events, media_type="text/event-stream", headers={"X-Accel-Buffering": "no"})
         self._ended = ended
 

@@ -22,7 +22,7 @@ _UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u206
 
 def _printable(value: Any) -> Any:
     """Replace control and text-direction characters in a string that a template prints."""
-    # `type`: what a macro returns is a subclass that must not be escaped again
+    # keep the type: a macro returns Markup, which would be escaped again as a plain `str`
     return type(value)(_UNPRINTABLE.sub("\ufffd", value)) if isinstance(value, str) else value
 
 

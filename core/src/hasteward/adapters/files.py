@@ -35,7 +35,8 @@ def atomic_file(path: Path, *, replace: bool = True, like: Path | None = None) -
             file.flush()
             os.fsync(descriptor)
             if unnamed is not None:
-                # only with a `src_dir_fd`, which an absolute path ignores, does Python follow the link
+                # Name the file through its symlink in /proc. `src_dir_fd` is only there to make Python
+                # follow that symlink; its value is ignored for an absolute path.
                 os.link(_DESCRIPTORS / str(unnamed), part, src_dir_fd=unnamed)
         publish(part, path, replace=replace)
     finally:
@@ -53,7 +54,10 @@ def _open_unnamed_file(directory: Path) -> int | None:
 
 
 def publish(part: Path, path: Path, *, replace: bool = True) -> None:
-    """Rename a finished file, and sync the directory. Without `replace`, it may raise FileExistsError."""
+    """Give the finished temporary file `part` its final name `path`, and sync the directory.
+
+    Without `replace`, raise FileExistsError if `path` exists.
+    """
     if replace:
         part.replace(path)
     else:

@@ -61,7 +61,10 @@ def post(url: str, body: bytes, seconds: float) -> None:
 
 
 def ping(url: str, suffix: str, seconds: float) -> None:
-    """Ping the URL, with `suffix` before its query. Raises RunFailed."""
+    """Send an empty POST to a monitor's URL, with `suffix` (such as ``/fail``) added to its path.
+
+    Raise RunFailed unless it is accepted within `seconds`.
+    """
     post(with_suffix(url, suffix), b"", seconds)
 
 

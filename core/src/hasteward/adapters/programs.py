@@ -28,9 +28,7 @@ class ProgramExit:
 
     @property
     def ending(self) -> str:
-        """The outcome for messages: ``ended with 3``, ``was ended by SIGSEGV``, ``did not end within 60
-        s``.
-        """
+        """The outcome for messages, such as ``ended with 3`` or ``was ended by SIGSEGV``."""
         if self.status is None:
             return self.why
         if self.status < 0:
@@ -69,7 +67,7 @@ def run_program(
         )
     finally:
         os.close(stdin_file)
-    kill_reason = "was given up"
+    kill_reason = "was given up"  # stays set if the reading is interrupted, so that the child is killed
     try:
         kill_reason, output = _read_output(child, seconds, chatty=chatty)
     finally:
@@ -86,7 +84,8 @@ def run_program(
 def _read_output(child: subprocess.Popen[bytes], seconds: float, *, chatty: bool) -> tuple[str, bytes]:
     """Collect the child's output until it exits, times out or prints too much.
 
-    Return the reason to kill the child ("" if it has exited by itself) and the output.
+    Return the reason to kill the child ("" if it has exited by itself) and the output. A `chatty` child may
+    print any amount, of which only the end is kept.
     """
     assert child.stdout is not None  # noqa: S101 (it was started with a pipe)
     pipe = child.stdout.fileno()

@@ -46,7 +46,11 @@ class Secrets:
             self._secrets = tuple(sorted(forms, key=len, reverse=True))
 
     def show(self, *names: str) -> None:
-        """Declare names that the run prints anyway, such as the name of the cluster."""
+        """Declare names that the run prints anyway, such as the name of the cluster.
+
+        A secret that is part of such a name is not masked inside it, because the gap would give the secret
+        away.
+        """
         self._names += "".join(f"{name}\n" for name in names)
 
     def __call__(self, text: str) -> str:

@@ -102,14 +102,13 @@ def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
 
 
 def _run_parts(data: Any) -> Iterable[RunPart] | None:
+    """Return the parts of a result that succeed or fail separately, such as jobs; None if it has none."""
     return getattr(data, "run_parts", None)
 
 
 class Execution:
-    """The state of one run, which is passed to `perform` of its request. Several runs can be active at once.
-
-    `observers` are used in addition to the installed plugins. `about` names engine, namespace and cluster, as
-    far as they are known before the run. `run_id` is by default a new one.
+    """The state of one run, which is passed to `perform` of its request. Several runs can be active at
+    once.
     """
 
     def __init__(
@@ -123,6 +122,12 @@ class Execution:
         about: Callable[[], tuple[str, str, str]] = lambda: ("", "", ""),
         run_id: str = "",
     ) -> None:
+        """Set up a run of `command`, with the adapters that `world` creates.
+
+        `recorder` builds a front end's own recorder of events. `observers` returns observers in addition to
+        the installed plugins. `about` returns engine, namespace and cluster, as far as they are known before
+        the run. An empty `run_id` is generated.
+        """
         self.command = command
         self.world = world
         self.confirmation = confirmation
@@ -173,6 +178,8 @@ class Execution:
         """
         repositories = () if getattr(request, "on_this_machine", False) else _repositories_of(request)
         if any(map(is_out_of_reach, repositories)):
+            # Take the first worker that a plugin offers, unless these repositories already have one.
+            # If none is offered, `require` raises if the plugin for PVCs is not available.
             for worker in self.plugins.collect("worker", run=self, repositories=repositories):
                 names = tuple(repository.name for repository in repositories)
                 return self._workers.setdefault(names, worker).perform(request)
@@ -308,7 +315,7 @@ class Execution:
         return guarded(self.context(request), lock=request.cluster)
 
     def reading(self, access: Access, options: Mapping[str, Value]) -> EngineContext:
-        """Build the context for engine hooks that look for clusters."""
+        """Build a context for engine hooks that is not tied to one cluster, as discovery needs it."""
         return EngineContext(
             kubernetes=self.kubernetes(access),
             clock=self.clock,
@@ -328,7 +335,7 @@ class Execution:
 
     @property
     def plan(self) -> PlanData | None:
-        """The last plan that was given to `approve`. A dry run prints it only as a part of its result."""
+        """The last plan that was given to `approve`. A dry run must put it into its result to show it."""
         return self.recorder.plan
 
     def approve(self, plan: Plan) -> bool:
@@ -390,8 +397,8 @@ class Execution:
         `prepare` determines the target of the run, the observers may veto it, and `act` does the work. The
         outcome then goes to the observers and into the report.
 
-        With `may_idle`, `act` calls `begin` itself, once it knows that there is something to do. `observed`
-        is for an observed form of a command that otherwise is not, such as ``diff --rows``.
+        With `may_idle`, observers hear of the run only if `act` finds something to do and calls `begin`
+        itself. `observed` notifies them even if the command usually does not, as for ``diff --rows``.
         """
 
         def in_order() -> tuple[Any, ExitCode]:
@@ -403,13 +410,16 @@ class Execution:
         return self.carry_out(in_order)
 
     def _is_observed(self) -> bool:
-        """Return whether the command declares itself observed. An unregistered command always is."""
+        """Return whether observers (hooks, notifications) hear of this command's runs.
+
+        The command's declaration decides. A command that no plugin declares is always observed.
+        """
         # built-in commands first: the search for other plugins takes longer than a quick command
         spec = built_in().command(self.command) or self.plugins.command(self.command)
         return spec is None or spec.observed
 
     def begin(self) -> None:
-        """Call `before_run` of the observers, then `run_started`. Raises the `Refused` of the first veto."""
+        """Load the run's observers, and announce the run to them. Raise Refused if one of them vetoes it."""
         engine, namespace, cluster = self._about()
         self._info = RunInfo(
             id=self.run.id,

@@ -73,7 +73,7 @@ def missing_permissions(kubernetes: Kubernetes, namespace: str, wanted: Iterable
 def connect(kubernetes: Kubernetes, namespace: str) -> None:
     """Check that the API server answers and accepts our credentials. Raises InvalidInput, DependencyError."""
     try:
-        kubernetes.may("list", PODS, namespace)
+        kubernetes.may("list", PODS, namespace)  # only a probe: any answer will do
     except ApiForbidden:
         # the server has answered, even if we may not ask for our permissions
         return

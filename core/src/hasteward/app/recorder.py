@@ -86,7 +86,11 @@ class Recorder:
         """Show a detail to users who want to know more. It is not part of the report."""
 
     def _with_estimate(self, event: Progress) -> Progress:
-        """Add the last estimate for the phase, because the code that counts bytes does not know it."""
+        """Remember the event's estimated total (`about`), or fill in the phase's last estimate if it has
+        none.
+
+        The code that counts the bytes does not know the total.
+        """
         if event.about is not None:
             self._estimated_totals[event.phase] = event.about
             return event

@@ -23,7 +23,10 @@ if TYPE_CHECKING:
 def untargeted_options(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
 ) -> RecoveryOptions:
-    """Return recovery options without a target. The repository is opened only if the engine needs backups."""
+    """Return recovery options that name no point in time, for example to ask for the recovery window.
+
+    They give access to the cluster's backups. The repository is opened only if the engine asks for them.
+    """
 
     def backups() -> Iterable[RestoreSource]:
         from hasteward.pipelines.recover.history import ClusterHistory

@@ -34,7 +34,7 @@ class Relay:
         self._progress_due = 0.0
 
     def emit(self, event: Event) -> None:
-        """Send an event; progress only a few times a second."""
+        """Send an event. Progress is limited to a few a second, unless it equals the total (`about`)."""
         if isinstance(event, Progress) and event.done != event.about:
             if time.monotonic() < self._progress_due:
                 return

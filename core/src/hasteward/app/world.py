@@ -178,10 +178,7 @@ def known() -> Mapping[str, str]:
 
 
 class PinnedRepository:
-    """A repository whose id is compared with the one that was at this location before.
-
-    `way_back` returns a hint on how to recover a deleted repository, if that is possible.
-    """
+    """A repository whose id is compared with the id last seen at its location, to notice a wrong volume."""
 
     def __init__(
         self,
@@ -192,6 +189,12 @@ class PinnedRepository:
         *,
         way_back: Callable[[], str] = str,
     ) -> None:
+        """Wrap `repository` with the checks of its identity.
+
+        `check(location, id)` remembers the id, or raises Refused if another was there before.
+        `require_new(location)` raises Refused if any repository was there before. `way_back` returns a hint
+        on how to recover a deleted repository, or "".
+        """
         self._repository = repository
         self._location = location
         self._check = check
@@ -237,9 +240,10 @@ class PinnedRepository:
         try:
             self._require_new(self._location)
         except Refused:
+            # The refusal says that the known repository is gone. If it still opens, let `init` raise
+            # "already exists" instead.
             with suppress(RepositoryMissing):
                 self._repository.open()
-                # it exists: `init` raises the error for that
                 self._repository.init()
             raise
         info = self._repository.init(like)
@@ -269,7 +273,7 @@ class World:
     #: plugins that are already loaded, so that a process with many runs loads them only once
     loaded: Plugins | None = None
     output: output_file.Files = output_file
-    #: these are the real adapters, so a part of a run may be done by another process, which makes its own
+    #: whether child processes may do parts of a run; only with the real adapters, as they create their own
     child_processes: bool = False
     #: the settings of this process's command; all runs take the options of plugins from them
     settings: Settings | None = None

@@ -25,7 +25,10 @@ _SYSTEM_PATH = re.compile(
 
 
 def list_containers(host: Host, program: HostRef) -> tuple[str, list[Container]]:
-    """Return the container host's name (used as a namespace) and all containers. Raises DependencyError."""
+    """Return the container host's name (used as a namespace) and all containers. Raises DependencyError.
+
+    `program` is the docker or podman command, as a prefix for its subcommands; `host` runs it.
+    """
     try:
         containers = [_parse_container(description) for description in _inspect_all(host, program)]
         info = json.loads(_run_command(host, program, "info", "--format", "{{json .}}"))

@@ -81,9 +81,11 @@ class HostProcesses:
 
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:
-        """Lock the host against other runs on this machine. The kernel releases the lock when we exit.
+        """Lock the host against other runs on this machine, or raise Refused. The kernel unlocks it if we
+        die.
 
-        Runs that only read (`host.reader`) share the host's lock, but exclude readers of the same name.
+        The lock is exclusive, unless the run only reads; it then has a name in `host.reader`. Readers share
+        the host's lock, and a second lock keeps out only readers with the same name.
         """
         with contextlib.ExitStack() as stack:
             stack.enter_context(self._hold_lock_file(host, host.prefix, shared=bool(host.reader)))

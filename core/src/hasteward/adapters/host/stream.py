@@ -63,7 +63,10 @@ class ProcessStream:
         return self._wait_for_exit()
 
     def send(self, data: bytes | memoryview) -> bool:
-        """Write `data`; returns False as soon as the process has written to stdout or closed its input."""
+        """Write `data` to the process's standard input, and return whether all of it was written.
+
+        Stop early if the process writes to stdout or closes its input; `receive` then gives its answer.
+        """
         rest = memoryview(data).cast("B")
         deadline = self._stall_deadline()
         while len(rest):

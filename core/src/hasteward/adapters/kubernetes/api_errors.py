@@ -104,9 +104,10 @@ def retry_after(header: str | None) -> float:
 
 
 def throttle_delay(code: int, header: str | None) -> float:
-    """Return the seconds to wait before repeating a throttled request, which has had no effect.
+    """Return the seconds to wait before repeating a request, given its HTTP status and Retry-After header.
 
-    0 means not to repeat it: it was not throttled, or the server asks for too long a wait.
+    Only a throttled request (429) is repeated, which is safe because it has had no effect. 0 means not to
+    repeat it: it was not throttled, or the server names no wait or too long a wait.
     """
     pause = retry_after(header)
     return pause if code == _THROTTLED and pause <= RETRY_AFTER_LIMIT else 0.0
@@ -213,7 +214,7 @@ def describe_connection_error(error: BaseException) -> str:
 def unreachable(
     request: ApiRequest, host: str, error: BaseException, *, wrote: bool = False
 ) -> ApiUnavailable:
-    """Return the error for a request that got no answer. Only TLS failures are not worth a retry.
+    """Return the error for a request that got no answer. It is retryable, unless TLS has failed.
 
     `wrote` means that the request was a write which the server may have carried out.
     """

@@ -79,7 +79,10 @@ class PodExec:
                 self._wait(deadline)
 
     def send(self, data: bytes | memoryview) -> bool:
-        """Write `data` to the process's standard input; returns False as soon as it has answered or ended."""
+        """Write `data` to the process's standard input, and return whether all of it was written.
+
+        Stop early if the process writes to stdout or ends; `receive` then gives its answer.
+        """
         view = memoryview(data).cast("B")
         for start in range(0, len(view), _SEND_SIZE):
             part = view[start : start + _SEND_SIZE]
@@ -219,8 +222,9 @@ class PodExec:
         return status
 
     def _fill_decoder(self) -> bool:
-        """Read from the socket into the decoder; return False if nothing came. Errors are stored, not
-        raised.
+        """Read from the socket into the decoder, and return whether there is anything new to handle.
+
+        An error is stored, not raised, so that the bytes received before it are still delivered.
         """
         if self._read_error is not None:
             return False
@@ -228,7 +232,7 @@ class PodExec:
             count = self._wire.read_into(self._decoder.space())
         except StreamBroken as error:
             self._read_error = error
-            # True, although there are no bytes: waiting for more would never end.
+            # True without new bytes, so that the caller looks at the error instead of waiting.
             return True
         if count is None:
             return False
@@ -282,7 +286,7 @@ def open_exec(
     stall_seconds: float,
     connect_seconds: float,
 ) -> Iterator[PodExec]:
-    """Run a process; leaving the context closes the connection."""
+    """Start `argv` in the pod and yield its stream. Leaving the context closes the connection."""
     sock = connect(
         configuration, pod, argv, authorization=authorization, stdin=stdin, timeout=connect_seconds
     )

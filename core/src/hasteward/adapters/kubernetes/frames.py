@@ -17,13 +17,13 @@ import websockets.frames
 
 
 def _xor(data: bytes | memoryview, mask: bytes) -> bytes:
-    """Apply the mask in plain Python, at 2 s for each GiB."""
+    """XOR `data` with the repeated 4-byte WebSocket mask. This plain Python fallback takes 2 s per GiB."""
     size = len(data)
     repeated = (mask * (size // 4 + 1))[:size]
     return (int.from_bytes(data, "big") ^ int.from_bytes(repeated, "big")).to_bytes(size, "big")
 
 
-# It is undocumented, hence the fallback. Through `Frame`, each payload would be copied once more.
+# `apply_mask` is undocumented, hence the fallback. The public `Frame` would copy each payload once more.
 _apply_mask = getattr(websockets.frames, "apply_mask", _xor)
 
 #: API servers limit frames to 32 MiB, so a larger one is an error
@@ -108,6 +108,7 @@ class Decoder:
     """
 
     def __init__(self, bulk: int | None = None) -> None:
+        """`bulk` is the channel with most of the data. Its consecutive messages are merged, for speed."""
         self._bulk = bulk
         self._buffer = bytearray(_BUFFER)
         self._view = memoryview(self._buffer)
@@ -224,9 +225,10 @@ class Decoder:
         return Data(channel, payload, last)
 
     def _merge_following(self, channel: int, begin: int, end: int) -> Data:
-        """Append the payloads of the following frames on the same channel to the data from `begin` to `end`.
+        """Return the payload at ``buffer[begin:end]``, extended by the next messages of the same channel.
 
-        Only for complete messages of one frame; `next` handles everything else.
+        One large event is much cheaper than many small events. Each payload is moved left in the buffer, over
+        its header and channel byte. Merging stops at anything but a fully received message of one frame.
         """
         buffer, view, filled = self._buffer, self._view, self._end
         position = self._start
@@ -265,7 +267,7 @@ def _parse_control_frame(opcode: int, body: bytes) -> PingFrame | Close | None:
         case Opcode.CLOSE:
             if len(body) == 1:
                 raise ProtocolError("a close frame of one byte")
-            code = int.from_bytes(body[:2], "big") if body else 1005
+            code = int.from_bytes(body[:2], "big") if body else 1005  # RFC 6455: no status was given
             return Close(code, body[2:].decode("utf-8", "replace"))
         case _:
             raise ProtocolError(f"a frame with opcode {opcode}")

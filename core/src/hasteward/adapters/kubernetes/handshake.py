@@ -172,7 +172,10 @@ def _upgrade_error(request: ApiRequest, error: Any) -> HastewardError:
 
 
 def _connect_directly(configuration: Any, host: str, timeout: float) -> Socket:
-    """Open a TCP or TLS connection without a proxy. The library would take a proxy from the environment."""
+    """Open a TCP or TLS connection to the API server, without a proxy.
+
+    If websocket-client opened it, it would pick a proxy from the environment by itself.
+    """
     parts = urlsplit(host)
     secure = parts.scheme == "https"
     port = parts.port or (443 if secure else 80)

@@ -55,6 +55,7 @@ class TokenFile:
     """A token in a file that is replaced from time to time."""
 
     def __init__(self, path: Path, token: str = "") -> None:
+        """`token` is the fallback until the file has been read successfully."""
         self._path = path
         self._token = token
 
@@ -74,11 +75,12 @@ class TokenFile:
 
 
 class CredentialPlugin:
-    """A credential plugin. `certified` is called if it returns a client certificate."""
+    """The `exec` program of a kubeconfig user, which prints a token or a client certificate."""
 
     def __init__(
         self, user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
     ) -> None:
+        """`certified` is called with the paths of a client certificate and key, if the plugin gives them."""
         self._user, self._cluster = user, cluster
         self._use_certificate = certified
         self._expires_at: datetime | None = None

@@ -168,7 +168,10 @@ class KubernetesApi:
         grace: int | None = None,
         orphan: bool = False,
     ) -> None:
-        """Delete an object; ApiNotFound if it does not exist."""
+        """Delete an object. Raise ApiNotFound if it does not exist.
+
+        `grace` overrides a pod's grace period, in seconds. With `orphan`, the objects that it owns are kept.
+        """
         request = ApiRequest(("delete",), resource, namespace, name)
         query = {} if grace is None else {"gracePeriodSeconds": str(grace)}
         if resource.group == "batch":
@@ -285,6 +288,7 @@ class KubernetesApi:
         """
         current = self._configuration.cert_file, self._configuration.key_file
         if current != self._certificate and self._host.startswith("https:"):
+            # the context already holds the certificates, so the pool's own options for them become None
             cleared_options = dict.fromkeys(("ca_certs", "ca_cert_data", "cert_file", "key_file"))
             self._pool.connection_pool_kw |= cleared_options | {
                 "ssl_context": client_context(self._configuration)

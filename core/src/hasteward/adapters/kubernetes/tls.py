@@ -162,9 +162,7 @@ class TlsSocket:
 
 
 class TlsContext:
-    """A replacement for SSLContext in websocket-client, which opens the connection itself if there is a
-    proxy.
-    """
+    """Stands in for SSLContext, so that websocket-client makes a TlsSocket when it connects by a proxy."""
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self._context = context

@@ -71,7 +71,7 @@ class Disk:
 
     @property
     def index_mark(self) -> Path:
-        """An empty file that exists from before the index is deleted until it is whole again."""
+        """The path of the marker file that exists while the index is being deleted and rebuilt."""
         return self.path / "hasteward-rebuilding-index"
 
     def may_lack_index(self) -> bool:
@@ -106,7 +106,10 @@ class Disk:
         return data_bytes // _REPACK_SHARE
 
     def keep_least_reserve(self) -> None:
-        """Reserve space for a lock and an index, as far as it fits, before another writer takes it."""
+        """Write a minimal reserve file if there is none, before another writer takes the free space.
+
+        It is just large enough that deleting it lets a later prune write its lock and a new index.
+        """
         if not _size_or_zero(self._reserve_files[0]):
             _write_reserve_file(self._reserve_files[0], 2 + self.index_size() // _PIECE)
 

@@ -18,8 +18,10 @@ _BACKENDS = ("RESTIC_", *ALL_CREDENTIALS)
 
 
 def child_environment(given: Mapping[str, str], location: str, password: str) -> dict[str, str]:
-    """Return restic's environment. A variable that holds the password is left out unless a backend needs
-    it.
+    """Return the environment in which restic runs for the repository at `location`.
+
+    Restic gets the password through a pipe, so any variable with that value is removed. The exception is a
+    backend's credential that happens to have the same value.
     """
     environment = {
         name: value

@@ -111,7 +111,11 @@ class ResticExit:
 
     @property
     def lasting_rejection(self) -> str:
-        """The store's answer if it keeps rejecting the credentials, otherwise ""."""
+        """The store's answer if it keeps rejecting the credentials, so that retrying is futile; otherwise "".
+
+        One request must have been rejected `_REJECTIONS` times since the last successful retry, because
+        temporary credentials that have merely expired are renewed sooner.
+        """
         since_last_success = self.stderr.rpartition(_RETRY_SUCCEEDED)[2]
         rejections: Counter[str] = Counter()
         request = ""
@@ -120,13 +124,14 @@ class ResticExit:
             answer = line
             if failed := _FAILED_REQUEST.search(line):
                 request, answer = failed.groups()
-            # Other files may be denied to valid credentials, as in an append-only repository.
+            # A plain "denied" counts only for the file `config`. Other requests may be denied even
+            # to valid credentials, as in an append-only repository.
             cannot_open = "config" in request and _DENIED.search(answer) and not UNREACHABLE.search(answer)
             if request and (cannot_open or REJECTED.search(answer)):
                 rejections[request] += 1
                 if rejections[request] == _REJECTIONS:
                     return answer
-                request = ""
+                request = ""  # count an answer of several lines only once
         return ""
 
 
@@ -159,11 +164,12 @@ class Retries:
     """Reports why restic is retrying. Each reason is reported once for all processes."""
 
     def __init__(self) -> None:
+        #: called with each new reason; set by whoever wants to know of retries
         self.tell: Callable[[str], None] = lambda _: None
         self._reported: set[str] = set()
 
     def heard(self, reason: str) -> None:
-        """Report a reason, unless it was reported before."""
+        """Pass restic's reason for a retry to `tell`, unless it was passed before."""
         if reason not in self._reported:
             self._reported.add(reason)
             self.tell(reason)
@@ -327,7 +333,7 @@ def stalled(
     disk = disk_of(location) if location else None
     reason = redact(outcome.last_retry)
     if disk and reason:
-        # restic retries over a quota, and if there is no room for the folder of a new file
+        # restic keeps retrying instead of failing if a quota is exceeded, or a new folder does not fit
         if _FULL.search(reason):
             return _storage_full_error(f"{doing} failed: {reason}", location, named)
         if _NO_FOLDER.search(reason) and disk.is_tight():

@@ -15,7 +15,8 @@ from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.kit.xdg import xdg_path
 
-#: More snapshots get no witness: a backup would wait for their listing, which otherwise runs during the dump.
+#: A repository with more snapshots gets no `Witness`. A backup would have to wait for the slow listing to
+#: identify the repository, instead of letting it run during the dump.
 _QUICKLY_LISTED = 1000
 
 
@@ -32,6 +33,7 @@ class Witness:
     """
 
     def __init__(self, file: Path) -> None:
+        """Load the cached repository id and snapshot id; both are "" if the file is missing or damaged."""
         self._file = file
         try:
             self.repository, self.snapshot = file.read_text(encoding="ascii").split()
@@ -39,7 +41,8 @@ class Witness:
             self.repository = self.snapshot = ""
 
     def is_in(self, listing: bytes) -> bool:
-        """Return whether the output of ``restic snapshots --json`` contains the cached snapshot.
+        """Return whether ``restic snapshots --json`` lists the cached snapshot, and so is of the same
+        repository.
 
         Only the key "id" counts: a copy in another repository names the snapshot under a different key.
         """
@@ -71,10 +74,10 @@ class KnownRepositories:
     def check(
         self, location: str, repository_id: str, named: Sequence[str] = (), expected: Sequence[str] = ()
     ) -> None:
-        """Record the repository at a new location. Raise Refused if a known location holds another one.
+        """Raise Refused if `location` holds another repository than before; otherwise remember its id.
 
-        If `expected` ids are given, they replace what this machine remembers, which in a pod is nothing.
-        `named` are the flags that select the repository, for the hint.
+        If `expected` ids are given, the repository must be one of them, whatever this machine remembers; a
+        pod remembers nothing. `named` are the flags that select the repository, for the hint.
         """
         key = location_key(location)
         known = self.all()

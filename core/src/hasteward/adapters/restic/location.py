@@ -80,9 +80,9 @@ def require_mount(location: str) -> None:
 
 
 def is_mounted_here(location: str) -> bool:
-    """Return whether this path can be on a volume of the Kubernetes cluster.
+    """Return whether the PVC that holds the repository at `location` appears to be mounted here.
 
-    The path must be a mount point. In a pod, it may also be below a mount point other than the root.
+    That is assumed if the path is a mount point or, in a pod, below a mount point other than the root.
     """
     real = Path(location).resolve()
     mount_point = _mount_point_of(real)

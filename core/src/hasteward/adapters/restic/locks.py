@@ -25,9 +25,11 @@ def remove_stale(launcher: Launcher) -> None:
 def run_locking(
     launcher: Launcher, arguments: Sequence[str], *, doing: str, recheck: Callable[[], None] | None = None
 ) -> bytes:
-    """Run a command that takes a lock. Remove stale locks, and wait some time for others to be released.
+    """Run a restic command that locks the repository, and return its output.
 
-    Their holders may change the repository, so `recheck` is called before each new try, and may raise.
+    If it is already locked, remove stale locks and retry for half the stall timeout. The other lock's holder
+    may change the repository meanwhile, so `recheck` is called before each retry, and raises if the command
+    should no longer run. Without `recheck`, restic itself may wait for the lock.
     """
     deadline = time.monotonic() + launcher.patience / 2
     retry_flags: list[str] = []
@@ -37,8 +39,8 @@ def run_locking(
         except RepositoryLocked:
             if time.monotonic() >= deadline:
                 raise
+        # each time, because the lock of a killed process only becomes stale once its parent has reaped it
         remove_stale(launcher)
-        # a lock may become stale later: a killed process exists until its parent has reaped it
         if recheck is None:
             retry_flags = ["--retry-lock", "5s"]
         else:

@@ -25,7 +25,10 @@ class _ListedFolder(NamedTuple):
     exact_names: Iterator[str]
 
     def next_entry_path(self, printed_name: str) -> str:
-        """Return the real path of the folder's next entry, which ``restic ls`` printed under this name."""
+        """Return the real path of the folder's next entry, which ``restic ls`` printed as `printed_name`.
+
+        A name that is not UTF-8 is printed garbled. `exact_names` has the originals, in the same order.
+        """
         name = next(self.exact_names) if _REPLACED in printed_name else printed_name
         return f"{self.path.rstrip('/')}/{name}"
 
@@ -49,6 +52,7 @@ def list_tree(
         yield rest
 
     def folder_at(folder: str) -> _ListedFolder:
+        # lazy: restic only runs if one of the folder's names turns out to be garbled
         nodes = records(["cat", "--no-lock", "tree", f"{snapshot_id}:{folder}"], b'{"name":')
         return _ListedFolder(folder, _exact_names(nodes))
 

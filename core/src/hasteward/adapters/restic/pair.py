@@ -131,9 +131,10 @@ def _credentials(launcher: Launcher) -> dict[str, str]:
 
 
 def _credentials_conflict(theirs: Mapping[str, str], ours: Mapping[str, str]) -> bool:
-    """Return whether two sets of credential variables cannot be used in the same environment.
+    """Return whether two repositories' credential variables cannot be used in the same environment.
 
-    Each rclone variable belongs to one account, so these conflict only if a variable has two values.
+    Restic applies a backend's variables to both, so any difference is a conflict. Only rclone's variables are
+    named by account; they conflict only if the same variable has two values.
     """
     if all(name.startswith("RCLONE_") for name in (*theirs, *ours)):
         return any(ours.get(name, value) != value for name, value in theirs.items())
@@ -141,7 +142,10 @@ def _credentials_conflict(theirs: Mapping[str, str], ours: Mapping[str, str]) ->
 
 
 def _with_login_in_url(launcher: Launcher) -> Launcher:
-    """Move the credentials of a REST server from the variables to its URL."""
+    """Move the credentials of a REST server from the variables to its URL; leave other backends alone.
+
+    In a command with two repositories, restic would send the login in the variables to both servers.
+    """
     if backend_of(launcher.location) != "rest":
         return launcher
     environment = launcher.environment

@@ -35,6 +35,7 @@ class Password:
     def __init__(
         self, obtain: Callable[[], str], source: str = "RESTIC_PASSWORD", *, exact: bool = False
     ) -> None:
+        """`obtain` returns the password. With `exact`, spaces around it count as part of it."""
         self._obtain = obtain
         self._exact = exact
         self._has_switched = False
@@ -61,7 +62,8 @@ class Password:
     def refused(self, value: str) -> bool:
         """Record that the repository has rejected `value`, and return whether there is a variant to try.
 
-        The first rejection switches between keeping and stripping the spaces around the password.
+        The first rejection switches between keeping and stripping the spaces around the password, because the
+        repository may have been created with either form.
         """
         if self.reveal() == value and not self._has_switched:
             self._has_switched = True

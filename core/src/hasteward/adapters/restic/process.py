@@ -66,6 +66,9 @@ class ResticProcess:
         stderr: int,
         redact: Redactor,
     ) -> None:
+        """Start watching `child` in a thread. `stdout` and `stderr` are the memory files that it prints
+        to.
+        """
         self._child = child
         self._launcher = launcher
         self._stdout = stdout
@@ -217,7 +220,11 @@ class ResticProcess:
         )
 
     def end(self, patience: float) -> None:
-        """Wait `patience` seconds, then send SIGTERM, so that restic removes its lock, then SIGKILL."""
+        """Stop restic and close its descriptors.
+
+        It gets `patience` seconds to exit by itself, then SIGTERM, which lets it remove its lock, then
+        SIGKILL.
+        """
         try:
             if patience and self.wait_gone(patience):
                 return
@@ -349,7 +356,7 @@ class Launcher:
         return environment
 
     def run(self, arguments: Sequence[str], *, doing: str) -> bytes:
-        """Run a short command and return its output. Raises the reason if it fails."""
+        """Run a short restic command and return its stdout. `doing` describes it in the error if it fails."""
         with contextlib.closing(Query(self, arguments, doing=doing)) as query:
             return query.answer()
 
@@ -360,6 +367,11 @@ class Query:
     def __init__(
         self, launcher: Launcher, arguments: Sequence[str], *, doing: str, again: bool = False
     ) -> None:
+        """Start the command.
+
+        `doing` describes it in errors. `again` marks the retry after a cache error, which is not retried
+        itself.
+        """
         self._launcher = launcher
         self._arguments = arguments
         self._doing = doing

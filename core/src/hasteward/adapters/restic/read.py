@@ -50,7 +50,10 @@ class DumpedFile(Iterator[memoryview]):
         return bool(self._poller.poll(seconds * 1000))
 
     def _finish(self) -> memoryview:
-        """Check restic's exit status, because the end of the stream alone proves nothing."""
+        """End the iteration: raise StopIteration if restic has succeeded, and otherwise its error.
+
+        The output also ends when restic fails, so only the exit status shows that the file is complete.
+        """
         if self._process.outcome().status != 0:
             self._error = self._process.failure(self._doing, self._location)
             raise self._error

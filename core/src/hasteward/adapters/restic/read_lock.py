@@ -29,10 +29,13 @@ _END_SECONDS = 5.0
 def holding(launcher: Launcher, snapshot_id: str) -> Iterator[Callable[[], bool]]:
     """Hold a shared restic lock during the block, so that no prune removes the snapshot while it is read.
 
+    Restic has no command that only locks. So this starts a backup of a helper script that reports its start,
+    waits until we close its pipe, and then fails, so that nothing is saved.
+
     Yields a function that waits briefly for the lock and returns whether it is known to be held. See
     `hasteward.ports.repository.HoldingRepository.hold`.
     """
-    # on a read-only mount, restic tries for minutes to store its lock
+    # on a read-only mount, restic tries for minutes to store its lock; we stop waiting at its first retry
     retrying = threading.Event()
     retries = Retries()
     retries.tell = lambda _reason: retrying.set()
@@ -54,6 +57,7 @@ def holding(launcher: Launcher, snapshot_id: str) -> Iterator[Callable[[], bool]
         stack.callback(lambda: process.end(0 if retrying.is_set() else _END_SECONDS))
 
         def is_held() -> bool:
+            # restic starts the helper only once it has the lock
             nonlocal started
             deadline = time.monotonic() + _WAIT_SECONDS
             poller = select.poll()

@@ -61,14 +61,8 @@ class _FinishedQuery:
 class ResticRepository:
     """A restic repository at `location`.
 
-    `environment` is added to our own environment. If `credentials` (the variables of the backend) are given,
-    none are taken from there. `patience` is the stall timeout in seconds of calls that have no parameter for
-    it. `named` are the flags that lead to it, for suggested commands. `files` are certificates and keys.
-    With a `witness`, a listing that is under way can take the place of opening it. `needed` is as in
-    `RepositoryRequest`: with an empty cache, each listed snapshot takes a request.
-
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
-    not wait for a prune or for the lock of a dead process. `hold` takes one beside them, where it can.
+    not wait for a prune or for the lock of a dead process. `hold` takes a separate lock, where it can.
     """
 
     def __init__(
@@ -86,6 +80,15 @@ class ResticRepository:
         witness: Witness | None = None,
         needed: Sequence[str] = (),
     ) -> None:
+        """Prepare restic's environment and options, without starting it.
+
+        `environment` is added to our own. `credentials`, if given, replace the backend's variables in it.
+        `patience` is the default stall timeout in seconds. `named` are the flags that select the repository,
+        for suggested commands. `files` are certificates and keys.
+
+        `witness` caches the repository's id, so that a snapshot listing can replace opening it. `needed`
+        limits the listing to these snapshot ids, because with an empty cache each snapshot takes a request.
+        """
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
         opened = OpenFiles.of(files or {})
@@ -120,11 +123,11 @@ class ResticRepository:
 
     @property
     def _for_small_files(self) -> Launcher:
-        """The launcher with more connections to an object store, unless the user has set their number.
+        """The launcher for listings and manifests, with more connections to an object store.
 
-        With an empty cache, each snapshot and each index file takes a request. A restic that moves a dump
-        would need memory or disk for every connection; it finds the index in the cache, where the restic of
-        the manifest puts it meanwhile.
+        With an empty cache, each snapshot and index file takes a request. A number that the user has set
+        still wins. Dumps do not use this launcher, because each connection would cost them memory or disk;
+        they find the index in the cache, where the command for their manifest puts it.
         """
         backend = backend_of(self.launcher.location)
         options = self.launcher.options
@@ -197,7 +200,10 @@ class ResticRepository:
         return witness.repository if witness.is_in(listing) else ""
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
-        """Create the repository, with the chunker parameters of `like`. Raise InvalidInput if it exists."""
+        """Create the repository. Raise InvalidInput if it exists.
+
+        It gets the chunker parameters of `like`, so that snapshots copied from there are deduplicated.
+        """
         from hasteward.adapters.restic.messages import InitializedMessage, find_message
 
         launcher = self.launcher
@@ -270,7 +276,7 @@ class ResticRepository:
         stall_seconds: float,
         tell: Callable[[int], None],
     ) -> Saved:
-        """Let restic walk directories of this machine; see `hasteward.ports.tree`."""
+        """Save the local directories of `walk` as a snapshot. `tell` receives the number of bytes done."""
         from hasteward.adapters.restic.tree import save_tree
 
         return save_tree(self.launcher, walk, tags, time, stall_seconds=stall_seconds, tell=tell)
@@ -293,7 +299,10 @@ class ResticRepository:
         verify: bool,
         stall_seconds: float,
     ) -> None:
-        """Let restic write a saved directory on this machine."""
+        """Restore the directory `path` of a snapshot below the local directory `into`.
+
+        Patterns in `include` limit what is restored. With `verify`, restic checks the written files.
+        """
         from hasteward.adapters.restic.tree import restore_tree
 
         restore_tree(
@@ -307,7 +316,10 @@ class ResticRepository:
         )
 
     def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
-        """Keep prunes away with a shared lock, if one can be stored; see the port."""
+        """Return a context that keeps prunes away with a shared lock while the snapshot is read.
+
+        It yields a function that says whether the lock is held; a read-only repository cannot store it.
+        """
         from hasteward.adapters.restic.read_lock import holding
 
         return holding(self._for_small_files, snapshot_id)

@@ -55,6 +55,7 @@ class ResticSaveStream:
         path: str,
         stall_seconds: float,
     ) -> None:
+        """Launch restic by calling `start`, which is called once more if the repository is locked."""
         self._launcher = launcher
         self._start = start
         self._process, self._pipes = start()
@@ -192,7 +193,7 @@ class ResticSaveStream:
         return "; it was removed"
 
     def abort(self) -> None:
-        """Stop, if nothing was committed. Can also be called after `commit`."""
+        """Close the pipes and end restic. Nothing is saved, unless `commit` was called before."""
         self._pipes.close()
         # after an error, do not wait: a restic that has stalled does not exit by itself
         self._process.end(0 if self._error else _ABORT_SECONDS)
@@ -339,7 +340,11 @@ def snapshot_flags(tags: SnapshotTags, time: datetime) -> list[str]:
 def backup_arguments(
     path: str, tags: SnapshotTags, time: datetime, *, ready: int, data: int, word: int
 ) -> list[str]:
-    """Return restic's arguments for saving a stream. `ready`, `data` and `word` are the helper's pipes."""
+    """Return restic's arguments for saving a stream through the helper script, which waits for our commit.
+
+    The helper writes its process id to the descriptor `ready`, and reads "copy" or "commit" from `word`.
+    After "copy", it passes the dump from `data` on to restic.
+    """
     return [
         "backup",
         "--json",

@@ -1,4 +1,4 @@
-"""Where restic finds its credentials for S3. Only files are read here; `client.py` does the asking.
+"""Where restic finds its credentials for S3. Only variables and files are read; nothing is sent.
 
 The order is restic's, not botocore's: variables of AWS, variables of MinIO, a profile in the credentials file
 of AWS, an alias of MinIO's client, and at last the identity of the workload or the machine. A place that has

@@ -27,7 +27,10 @@ _SET_FOLDER = ("sh", "-c", f'{_FOLDER}=/proc/$$/fd exec "$@"', "sh")
 
 
 def groups_for(backend: str) -> tuple[tuple[str, ...], ...]:
-    """Return the names of the certificate and key files that a backend uses, grouped as they are needed."""
+    """Return the names of the certificate and key files that a backend can use.
+
+    The files of a group, such as a certificate and its key, are only of use together.
+    """
     return _GROUPS.get(backend, _TLS)
 
 
@@ -58,7 +61,7 @@ class OpenFiles:
         variables = {}
         options = []
         if AUTHORITY in files:
-            import ssl  # late, because restic cannot start before this module is imported
+            import ssl  # only when needed: at the top, it would delay every start of restic
 
             # these variables replace the system's authorities, which the other repository of a copy may need
             system = ssl.get_default_verify_paths().cafile
@@ -82,7 +85,11 @@ class OpenFiles:
 
 
 def _path_for_ssh(memory_path: str) -> str:
-    """Turn ``/proc/self/fd/7`` into ``${SSH_FILES}/7``, because ssh closes inherited descriptors."""
+    """Turn ``/proc/self/fd/7`` into ``${SSH_FILES}/7``, a path under which ssh can open the file.
+
+    ssh closes the descriptors that it inherits, so it has to use restic's: SSH_FILES is restic's
+    /proc/PID/fd.
+    """
     return f"${{{_FOLDER}}}/{Path(memory_path).name}"
 
 

@@ -70,9 +70,10 @@ def for_backend(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def with_credentials(given: Mapping[str, str], own: Mapping[str, str] | None) -> dict[str, str]:
-    """Return the environment for a repository whose `own` variables replace the credentials in `given`.
+    """Return the environment `given`, with its storage credentials replaced by the repository's `own`.
 
-    If they hold no secret, only a region or an account's name for example, the workload's identity stays.
+    None changes nothing. If `own` holds no secret, but only a region for example, the variables of the pod's
+    cloud identity (such as IRSA) are kept, so that restic can still log in.
     """
     if own is None:
         return dict(given)

@@ -63,6 +63,7 @@ def _shorten_gap(gap: BackupGap) -> BackupGap:
 
 
 def _summarize_gaps(gaps: Sequence[BackupGap]) -> BackupGap:
+    """Return one stand-in for the gaps that do not fit into a Job's termination message."""
     return BackupGap(
         id="+".join(gap.id for gap in gaps),
         code=MORE_GAPS,

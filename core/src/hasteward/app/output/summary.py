@@ -118,7 +118,10 @@ def _map_strings(value: Any, change: Callable[[str], str]) -> Any:
 
 
 def _truncate(value: Any, length: int) -> Any:
-    """Shorten texts to `length` characters, and lists to a tenth as many elements."""
+    """Shorten a nested value: texts to `length` characters, lists and mappings to a tenth as many items.
+
+    A mapping keeps at least as many items as the summary has required keys, so that it can still be parsed.
+    """
     max_items = length // 10
     if isinstance(value, str):
         return value if len(value) <= length else value[: length - 1] + "…"

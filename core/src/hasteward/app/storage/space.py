@@ -35,9 +35,10 @@ class Measuring:
 
 
 def after_writing(run: Execution, request: RepositoryRequest, repository: Repository, added: int) -> None:
-    """Keep the disk's reserve, and warn if the repository will soon be full. Never fails the run.
+    """Warn if a local repository will soon be full, and top up the space reserved for a prune.
 
-    `added` is the number of bytes that the run has written.
+    `added` is the number of bytes that the run has written. If there is room for many times as much, the
+    forecast is skipped, because it has to list the snapshots. Never fails the run.
     """
     disk: Disk | None = getattr(repository, "disk", None)
     if disk is None:

@@ -52,6 +52,7 @@ def _work(inputs: Inputs) -> Work:
     repositories = chosen_repositories(inputs) or {settings.text("backups_path"): inputs.repository()}
     unread: set[str] = set()
     if len(repositories) == 1:
+        # the other configured repositories have their own gaps, which the output points out
         unread = tables(settings.file, "repositories").keys() - repositories.keys()
     request = AcceptRequest(
         repositories, wanted, ids=split_ids(inputs.typed("gap")), unread=tuple(sorted(unread))

@@ -101,7 +101,7 @@ class AcceptRequest:
                 except HastewardError as error:
                     errors[name] = error
                     del gaps_by_repository[name]
-                    if not gaps_by_repository:
+                    if not gaps_by_repository:  # all have failed, so there is no partial result
                         raise
 
         rows = [AcceptedData(name, gaps_data(gaps), None) for name, gaps in gaps_by_repository.items()]

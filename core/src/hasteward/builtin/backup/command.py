@@ -84,6 +84,7 @@ def _schedule(settings: Settings) -> str:
         return ""
     from hasteward.scheduling.schedule import Schedule
 
+    # `H` stands for a number that is derived from a hash, so the text alone does not give the time
     if re.search(r"(^|[\s,])H", text, re.IGNORECASE):
         raise InvalidInput(
             f"--schedule {text!r} does not say when the backup runs",
@@ -94,7 +95,7 @@ def _schedule(settings: Settings) -> str:
 
 
 def require_dump(settings: Settings) -> None:
-    """Refuse ``--method native``: only the database's operator can restore its backups."""
+    """Refuse a restore with ``--method native``: only the database's operator can restore such backups."""
     if settings.text("method") != "dump":
         raise InvalidInput(
             f"--method {settings.text('method')}: only the database's operator can restore its backups, into"

@@ -23,9 +23,11 @@ if TYPE_CHECKING:
 def configuration(
     settings: Settings, cluster: ClusterRequest, repository: RepositoryRequest
 ) -> dict[str, Any] | None:
-    """Return the configuration to save in the backup's manifest; see `Manifest.configuration`.
+    """Return the configuration to save in the manifest, from which `config init` can rebuild a lost host.
 
-    Returns None if `save_config` is "no", or if Kubernetes holds all of the configuration.
+    "table" and "repository" are the names of the cluster and the repository in the configuration file. A
+    cluster that is not in the file is described under "cluster". Returns None if `save_config` is "no", or if
+    Kubernetes holds all of the configuration.
     """
     save_config = settings.text("save_config")
     if save_config == "no" or repository.claim or not (cluster.via or settings.file.tables):

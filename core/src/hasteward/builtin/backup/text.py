@@ -60,7 +60,7 @@ def _restore_hint(data: BackupData) -> str:
     if data.type == "backup":
         return f"Get it back: hasteward restore {source}"
     file_name = data.path.rpartition("/")[2]
-    ordinal = file_name.partition("-")[0]
+    ordinal = file_name.partition("-")[0]  # the file name begins with the member's number
     return f"Get it back: hasteward export -o {file_name} {source} -i {ordinal}"
 
 

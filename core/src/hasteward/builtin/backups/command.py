@@ -33,6 +33,7 @@ def _repository(inputs: Inputs) -> RepositoryRequest:
     names = declared_repositories(inputs)
     backups_path = settings.resolved("backups_path")
     if not names:
+        # nothing is declared, so report missing settings as for a command that always needs a repository
         require_all(replace(COMMAND, repository_on_demand=False), inputs)
         return inputs.repository()
     if len(names) > 1:
@@ -41,6 +42,7 @@ def _repository(inputs: Inputs) -> RepositoryRequest:
             hint=shlex.join(["hasteward", "get", "backups", backups_path.setting.flag, names[0]]),
             code="setting.missing",
         )
+    # go on as if the user had named the only declared repository with --backups-path
     backups_path = replace(backups_path, value=names[0], origin=Origin.FLAG)
     return Inputs(Settings((*settings.all(), backups_path), settings.file), run).repository()
 

@@ -39,7 +39,8 @@ def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
 def _successor_notes(data: BackupsData, paint: Paint) -> Iterator[str]:
     """Yield a note for each cluster that was emptied or recreated, naming its last backup with data."""
     identities = {backup.id: backup.identity for backup in data.backups}
-    # The backups are sorted newest first, so the oldest successor remains.
+    # Each backup since such a change has the last backup before it as its `predecessor`.
+    # They are sorted newest first, so the dict keeps the first backup after the change.
     first_successors = {backup.predecessor: backup for backup in data.backups if backup.predecessor}
     for predecessor, first in first_successors.items():
         if first.identity == identities.get(predecessor):

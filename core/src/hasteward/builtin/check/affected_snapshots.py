@@ -28,9 +28,11 @@ def affected(launcher: Launcher, findings: Findings, trees: Mapping[str, str]) -
     snapshots: set[str] = set()
     among: list[str] = []
     if findings.undelivered:
+        # a pack that the backend does not deliver has lost all its blobs
         bytes_left = {name.removeprefix("data/"): 0 for name in findings.undelivered}
         blobs |= _lost_blobs(launcher, bytes_left)
-        # leave these out below, because restic would wait for the missing file again
+        # Snapshots whose root tree is lost are affected. Search only `among` the others (empty means all),
+        # because restic would wait for the missing file again.
         snapshots |= {snapshot_id for snapshot_id, tree in trees.items() if tree in blobs}
         among = sorted(trees.keys() - snapshots) if snapshots else []
         if snapshots and not among:

@@ -45,10 +45,14 @@ def find_damaged_backups(
     no_index: bool = False,
     seen: Collection[str] = (),
 ) -> list[DamagedBackup]:
-    """Return the damaged backups, newest first. `broken` are the ids of snapshots with unreadable files.
+    """Return the damaged backups, newest first.
+
+    `broken` are the ids of snapshots with unreadable files. With `no_index`, the repository's index is
+    damaged, and so is every backup.
 
     A manifest is saved first, so a manifest without data may be from a run that never became a backup. It
-    counts only if the backup is known to have existed: it has a verdict, or its `shorten_id` id is in `seen`.
+    counts only if the backup is known to have existed: `verify` has left a verdict on it, or its short id is
+    in `seen`, the manifests that an earlier check saw with their data.
     """
     # Snapshots with the same tree share their files, and so the damage.
     damaged_trees = {snapshot.tree for snapshot in snapshots if snapshot.id in broken}
@@ -58,6 +62,7 @@ def find_damaged_backups(
         if part:
             backups.append(DamagedBackup(entry.snapshot, part))
     verdicts = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.VERDICT]
+    # the part of a verdict's subject after the dash is the tree of the backup's manifest
     verified_manifest_trees = {verdict.tags.subject.partition("-")[2] for verdict in verdicts}
     backups += [
         DamagedBackup(manifest, DamagedPart.SNAPSHOT)

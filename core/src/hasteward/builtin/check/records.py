@@ -57,8 +57,10 @@ class CheckRecords:
         return damaged_ids | frozenset(note.get("manifests", ()))
 
     def record_clean_check(self, share: Share, snapshots: Sequence[Snapshot]) -> None:
-        """Record a check without findings: earlier damage is gone, and the next check resumes after
-        `share`.
+        """Record a check without findings, which clears any known damage.
+
+        If it has read data (`share`), also save which parts, and which backups exist. The next check then
+        continues from here, and notices backups that have disappeared.
         """
         if self._known_damage:
             self._save_damage_record(SOUND, frozenset(), frozenset())
@@ -79,7 +81,10 @@ class CheckRecords:
             self._save_damage_record(DAMAGED, damaged_ids, packs)
 
     def _save_damage_record(self, status: str, damaged_ids: frozenset[str], packs: frozenset[str]) -> None:
-        """Save a damage record that supersedes the known record. It may take several snapshots."""
+        """Save a record with the `status` DAMAGED or SOUND that supersedes the known damage.
+
+        The ids are stored in tags, so a long list takes several snapshots. Stop at the first that fails.
+        """
         for tags in record_tags(
             status, damaged_ids, packs, self._known_damage.runs if self._known_damage else ()
         ):

@@ -210,8 +210,9 @@ class CheckRequest:
         return data
 
     def _shares(self, run: Execution, memory: CheckRecords) -> tuple[Share, Share]:
-        """Return the share of the data that is due, and the extra share to reread because of earlier
-        damage.
+        """Return the share of the data that is due, and an extra share to reread because of earlier damage.
+
+        If all data has to be reread, that is returned as the only share, so that nothing is read twice.
         """
         share = EVERYTHING if self.everything else share_due(run.begun, memory.last, self.days)
         again = share_to_reread(memory.packs, share)

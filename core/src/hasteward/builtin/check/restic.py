@@ -95,9 +95,12 @@ def examine(
 ) -> tuple[AccessDamage, Findings]:
     """Check the structure, and read `subsets` of the data: ``3/30``, ``1/1`` for all, "" for none.
 
+    Return the damaged key and lock files, and restic's findings. `tell` receives the bytes transferred.
+
     The check takes no lock: a read-only repository cannot store one, a check can take hours in which backups
-    must still work, and a killed check must not leave one behind. If a prune has removed files during the
-    check, it is repeated. Raises DependencyError if it could not be completed, or may not read a file.
+    must still work, and a killed check must not leave one behind. Files that a prune removes meanwhile look
+    like damage, so the check is then repeated once. Raises an error if it could not be completed, or may not
+    read a file.
     """
     with (
         closing(_start_listing(launcher, "index")) as listing,
@@ -160,13 +163,14 @@ def _check_subset(launcher: Launcher, subset: str, tell: Callable[[int], None]) 
         )
         return _undelivered_findings(launcher, stderr, error)
     findings = parse(complaints, outcome.stdout)
+    # later checks read again the packs whose names begin with these two characters
     suspects = set(_DATA_FILE.findall("\n".join(messages(stderr))))
     suspects.update(pack[:2] for pack in findings.broken)
     return replace(findings, suspects=frozenset(suspects))
 
 
 def _require_allowed(location: str, complaints: Iterable[str]) -> None:
-    """Raise PermissionDenied if one of the messages is about a file that may not be read."""
+    """Raise PermissionDenied if restic complains of a file that it may not read, which is not damage."""
     denials = [text for text in complaints if _WITHHELD.search(text)]
     if denials:
         raise PermissionDenied(
