@@ -17,7 +17,8 @@ from hasteward.plugins.plugin import Broken, Plugin
 def distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ...], tuple[Broken, ...]]:
     """Return the plugins' commands, and a `Broken` for each command whose name was already taken.
 
-    A word cannot be both a command and a group. A further mode of an existing command only extends its help.
+    A word cannot be both a command and a group, as ``get`` is in ``get backups``. Plugins may share a command
+    such as ``serve`` if each declares a `mode` of it; the later plugins then only extend its help.
     """
     commands: dict[str, CommandSpec] = {}
     owners: dict[str, str] = {}
@@ -53,7 +54,11 @@ class Reservation(NamedTuple):
 
 
 def initial_reservations(reserved: Collection[str], loaded: Iterable[Plugin]) -> dict[str, Reservation]:
-    """Reserve the names of core's own settings, and the options of the plugins that are already loaded."""
+    """Return the option names that no further plugin may use.
+
+    These are core's own settings (`reserved`), and the options of the `loaded` plugins. No engine can share
+    them, so their shape does not matter.
+    """
     names = list(reserved)
     for plugin in loaded:
         names.extend(option.name for option in plugin.options)

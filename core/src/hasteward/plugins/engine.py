@@ -86,6 +86,11 @@ class Engine:
         *,
         manager: pluggy.PluginManager | None = None,
     ) -> None:
+        """Wrap `plugin`, which implements the hooks named in `implemented`.
+
+        A capability that `info` does not mention is supported if its hook is implemented. `manager` is the
+        pluggy manager with which the plugin is already registered; by default a new one is made.
+        """
         missing = Unsupported("the engine does not implement it")
         implied = {hook: Supported() if hook in implemented else missing for hook in Capability}
         self.commands: tuple[CommandSpec, ...] = ()

@@ -37,13 +37,15 @@ class _FastPluginManager(pluggy.PluginManager):
     """A plugin manager that inspects as few attributes as possible, because that slows down every start."""
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
-        """Skip dunder names in the search for hook implementations."""
+        """Skip dunder names in pluggy's search for hook implementations, so that commands start faster."""
         if name.startswith("__"):
             return None
         return super().parse_hookimpl_opts(plugin, name)
 
     def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
-        """Skip dunder names, and the specifications of hooks that the plugin does not implement."""
+        """Skip dunder names and the hooks that the plugin does not implement, so that commands start
+        faster.
+        """
         if not hasattr(self.hook, name) or name.startswith("__"):
             return None
         return super().parse_hookspec_opts(module_or_class, name)

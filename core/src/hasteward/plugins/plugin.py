@@ -86,10 +86,10 @@ class Plugin:
     def observers(
         self, options: Mapping[str, Value], log: Callable[[str], None], *, of_part: bool = False
     ) -> list[Observer]:
-        """Create the plugin's observers for one run.
+        """Create the plugin's observers for one run, passing it the run's `options` and a `log` function.
 
-        `of_part` means that the run is part of a larger run. Observers with ``whole_runs_only`` are then
-        left out.
+        `of_part` means that the run is part of a larger run. Observers with ``whole_runs_only`` are then left
+        out. An observer's ``patience`` is how many seconds core waits for each of its hooks.
         """
         implementations = self.call("observers", options=options, log=log) or {}
         observers = []

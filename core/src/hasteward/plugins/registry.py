@@ -95,7 +95,8 @@ class Plugins:
     def kind(self, engine: str, options: Mapping[str, Value], stored_format: str = "") -> str:
         """Return the kind of database to display for a cluster with these options or this backup format.
 
-        The default is the name of the engine.
+        An engine declares either a fixed text or, if it serves several kinds, a function that tells them
+        apart. The default is the name of the engine.
         """
         kind = self.engines[engine].info.kind if engine in self.engines else ""
         if isinstance(kind, str):

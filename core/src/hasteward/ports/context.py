@@ -167,9 +167,7 @@ class TreeSink(Protocol):
 
 
 def _ignore_databases(_databases: Sequence[str]) -> None:
-    """Do nothing. This is the default of `flag_incomplete` and `announce`, for a dump that is not a
-    backup.
-    """
+    """Do nothing: the default of `flag_incomplete` and `announce`, for a dump that is not a backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -324,7 +322,10 @@ class RestoreOptions:
 
     @property
     def original_is_gone(self) -> bool:
-        """Whether a person has confirmed that the snapshot's source is gone, and the target replaces it."""
+        """Whether a person has confirmed that the snapshot's source is gone, and the target replaces it.
+
+        Always False here: ``--original-is-gone`` uses the subclass `TakeoverOptions`.
+        """
         return False
 
     @property

@@ -87,14 +87,15 @@ class FoundCluster:
         return self.declared_by.annotations if self.declared_by else {}
 
     def annotation(self, name: str) -> str:
-        """Return the value of hasteward's annotation `name` (given without prefix), or "" if it is
-        missing.
-        """
+        """Return the value of hasteward's annotation `name` (given without prefix); "" if it is missing."""
         return self.annotations.get(LABEL_PREFIX + name, "").strip()
 
 
 def annotated_time(cluster: FoundCluster, name: str) -> datetime | None:
-    """Return the time in an annotation of the cluster's object; None if it is missing or invalid."""
+    """Return the time in hasteward's annotation `name` on the cluster's object, or None.
+
+    A time is ignored if it has no zone, or is so early that no schedule can be computed from it.
+    """
     try:
         time = datetime.fromisoformat(cluster.annotation(name))
     except ValueError:

@@ -131,7 +131,10 @@ class RepositoryRequest:
 
     @property
     def words(self) -> tuple[str, ...]:
-        """The flags that name this repository in a suggested command, without a URL that has a password."""
+        """The flags that name this repository in a suggested command.
+
+        Its name in the configuration file (`table`) is preferred. A URL that contains a password is left out.
+        """
         place = self.table or self.name or self.location
         has_password = without_passwords(place) != place
         path_flags = () if has_password else ("--backups-path", place)

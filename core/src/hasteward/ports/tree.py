@@ -16,6 +16,7 @@ from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward.ports.context import RestoreSource
 from hasteward.ports.repository import Saved
 
+#: the error code if restic cannot read the earlier snapshot from which it takes the unchanged files
 DAMAGED_PARENT = "backup.parent"
 
 

@@ -112,7 +112,7 @@ def breaks_promise(reason: Breach) -> bool:
 
 
 def promise_of(reason: Breach) -> str:
-    """Return the name of the promise that the reason breaks, as alerts know it.
+    """Return the label ``promise`` under which metrics and alerts report this reason: usually its topic.
 
     A backup that has shrunk or is incomplete is reported under ``backup``, not under ``gap``.
     """
@@ -120,9 +120,9 @@ def promise_of(reason: Breach) -> str:
 
 
 def _is_superseded_by_gaps(reason: Reason, facts: Sequence[Fact]) -> bool:
-    """Return whether the reason is about a backup that exited with status 5, and its gaps are known.
+    """Return whether the reason only says "saved with a gap", and `facts` list that repository's gaps.
 
-    Such a backup was saved. Its gaps say more than the exit status, and may have been accepted since.
+    The reason is then left out: the gaps themselves say more, and may have been accepted since.
     """
     if reason.about != TaskKind.BACKUP or reason.code not in SAVED_WITH_GAP:
         return False
@@ -130,9 +130,10 @@ def _is_superseded_by_gaps(reason: Reason, facts: Sequence[Fact]) -> bool:
 
 
 def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
-    """Return whether the fact is a failed native verify that the failure of a job already reports.
+    """Return whether the fact is a duplicate of a failed native verify, and is to be left out.
 
-    Such a failure is remembered twice: for the cluster (without a repository), and for the job that ran it.
+    A native verify is a test recovery from the database's own archive. Its failure is remembered twice: for
+    the cluster (without a repository), and for the job that ran it. Only the job's is reported.
     """
     if not isinstance(fact, FailedRun) or fact.command != TaskKind.NATIVE_VERIFY or fact.repository:
         return False
@@ -143,7 +144,8 @@ def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
 def _is_consequence(fact: Fact, candidates: Sequence[tuple[Fact, Reason]]) -> bool:
     """Return whether a scheduled command is late only as a consequence of another reported reason.
 
-    That is so if its runs fail, or if it has never run because there is no backup to work on.
+    That is so if its runs fail, or if it has never run because there is no backup to work on. `candidates`
+    are all reasons found, each with the fact that it comes from.
     """
     if not isinstance(fact, Scheduled):
         return False
@@ -303,6 +305,7 @@ def _promise_reasons(fact: Promised, now: datetime) -> Iterator[Reason]:
     breach = find_breach(promise, record, now)
     has_time_left = breach is None
     if record.error and record.due:
+        # Ask as if the grace period were over, to get the failure's breach now.
         breach = find_breach(promise, record, record.due + GRACE)
     if breach:
         task = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
@@ -378,7 +381,10 @@ def _schedule_reasons(fact: Scheduled, now: datetime) -> Iterator[Reason]:
 
 
 def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
-    """Yield a reason for each gap that nobody has accepted, with a hint on how to accept it."""
+    """Yield a reason for each gap that nobody has accepted, with a hint on how to accept it.
+
+    A gap is a defect of a saved backup, such as missing data or a sudden drop in size.
+    """
     accept_command = fact.accept or _command_line("accept", fact.flags)
     accept_hint = f"if this is meant to be: {accept_command}"
     for gap in fact.gaps:

@@ -61,7 +61,11 @@ def _key(cluster: str) -> int:
 
 
 def encode_census(spans: Mapping[str, Span], time: datetime) -> dict[str, Any]:
-    """Return the census as JSON for a Job's termination message. `spans` is keyed by full cluster name."""
+    """Return which clusters have backups in a repository, as JSON for a Job's termination message.
+
+    `spans` is keyed by full cluster name. The message is small, so names become numeric keys, times become
+    ages at `time`, and only the range of keys in ``covered`` is reported.
+    """
     timestamp = int(time.timestamp())
     time = datetime.fromtimestamp(timestamp, UTC)
     by_key = {_key(cluster): span for cluster, span in spans.items()}
@@ -116,19 +120,22 @@ def reconcile(
     """Return the record of a backup or copy, corrected by what the census has found in its repository.
 
     The record is marked `missing` if the last backup has gone. It gets a gap if all earlier backups have
-    gone.
+    gone, and loses that gap when they are back.
 
     `previous` is the time of the previous census, or of a later prune; None if it is not known. A cluster
-    that had backups then must still have a backup that old, so that a new backup cannot hide the loss, unless
-    its `retention` keeps nothing that old. `is_writing` means that a run is in progress or was interrupted.
+    that had backups then must still have one from before that time, unless its `retention` keeps nothing that
+    old. This way a new backup cannot hide the loss. `is_writing` means that a run is in progress or was
+    interrupted.
     """
     if not census.covers(cluster):
         return record
     span = census.span_of(cluster)
-    # A new copy brings old backups too, but not those that the source has pruned.
+    # Old backups do not prove that the lost ones are back if a new copy may have brought them: it lacks those
+    # that the source has pruned.
     may_be_new_copies = promise.kind is TaskKind.COPY and (is_writing or not record.missing)
     if span is not None and not may_be_new_copies:
         record = _close_gaps_of_returned_backups(record, span)
+    # Nothing can be lost if the cluster had no backups here when the census was taken.
     if record.stored_since is None or record.stored_since >= census.time:
         return record
     last_success = record.succeeded or record.stored_since
@@ -145,14 +152,14 @@ def reconcile(
 
 
 def _fills_retention(span: Span, retention: Policy | None) -> bool:
-    """Return whether the backups that are left are all that the retention keeps.
+    """Return whether the retention keeps only the newest backups, and at least that many are left.
 
-    A prune then explains why older backups have gone. The operator does not learn of a prune by a person or
-    by another scheduler, and such a prune must not raise an alert.
+    A prune then explains why all older backups have gone. The operator does not learn of a prune by a person
+    or by another scheduler, and such a prune must not raise an alert.
     """
     if retention is None or retention.within:
         return False
-    # A rule for a single period keeps only the newest backup.
+    # A rule such as "1 daily" keeps only the newest backup; with 2 or more it would keep an older one.
     periods = max(retention.daily, retention.weekly, retention.monthly, retention.yearly)
     return periods <= 1 and span.count >= retention.last
 
@@ -167,7 +174,10 @@ def _has_last_backup(record: PromiseRecord, span: Span) -> bool:
 
 
 def _close_gaps_of_returned_backups(record: PromiseRecord, span: Span) -> PromiseRecord:
-    """Return the record without the gaps of vanished backups that are back, as with a restored bucket."""
+    """Return the record without its "backups have vanished" gaps, if those backups are back.
+
+    They count as back if the oldest backup in `span` is from before the loss, as after a bucket was restored.
+    """
     gaps = tuple(gap for gap in record.gaps if gap.code != VANISHED or span.oldest > gap.since)
     if gaps == record.gaps:
         return record

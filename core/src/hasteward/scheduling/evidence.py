@@ -36,9 +36,7 @@ class Promised:
 
 @dataclass(frozen=True, slots=True)
 class FailedRun:
-    """A job whose runs have all failed from the time `since` on. `command` is the command that the job
-    runs.
-    """
+    """A job that runs `command`, and whose runs have all failed from the time `since` on."""
 
     command: str
     repository: str

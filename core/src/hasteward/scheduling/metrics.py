@@ -42,6 +42,11 @@ class Metrics:
         leading: Callable[[], bool] | None = None,
         silent_for: Callable[[], float] = lambda: 0.0,
     ) -> None:
+        """Start without values, and register as the collector of a new `registry`.
+
+        `leading` returns whether this replica is the leader; without it, all values are always exported.
+        `silent_for` returns the seconds since the API server's last response.
+        """
         self.registry = CollectorRegistry()
         self._clock = clock
         self._leading = leading
@@ -89,9 +94,7 @@ class Metrics:
         seconds: float = 0.0,
         size: int | None = None,
     ) -> None:
-        """Count a backup by hasteward. If it succeeded, and so is proven, record its time, duration and
-        size.
-        """
+        """Count a backup by hasteward. If it succeeded, record its end (`at`), duration and size."""
         subject = _cluster_labels(cluster)
         with self._lock:
             self._count(subject, "backup_total", repository, _status_label(succeeded=succeeded))
@@ -146,9 +149,10 @@ class Metrics:
         native_verified: datetime | None = None,
         repaired: datetime | None = None,
     ) -> None:
-        """Set the times of the last successes without counting them, as from annotations after a restart.
+        """Set when the cluster last had each kind of backup, restore test and repair, without counting a run.
 
-        An older time never replaces a newer one.
+        This restores the times from annotations after a restart. `proven` is a backup by hasteward, and
+        `native` one by the database's own operator. None changes nothing, and neither does an older time.
         """
         with self._lock:
             for name, at in (

@@ -114,7 +114,9 @@ class PromiseRecord:
     def after_success(self, ended: datetime, seconds: float, due: datetime | None) -> PromiseRecord:
         """Return the record after a successful run that took `seconds`. The next run is `due`.
 
-        The last failure is forgotten. The gaps stay, because a success alone does not close them.
+        The last failure is forgotten. The gaps stay, because a success alone does not close them. The usual
+        duration rises at once after a longer run but falls slowly, so that one quick run does not make the
+        next look late.
         """
         decayed_seconds = _DECAY * (self.seconds or 0)
         return PromiseRecord(
@@ -194,7 +196,10 @@ def find_breach(promise: Promise, record: PromiseRecord, now: datetime) -> Breac
 
 
 def _delay_of(record: PromiseRecord, due: datetime) -> _Delay:
-    """Return what holds up the due run: it has failed, is still running, is queued, or has left no trace."""
+    """Return what holds up the due run, and the deadline from which that counts as a broken promise.
+
+    The run has failed, is still running, is queued, or has left no trace.
+    """
     if record.error:
         return _Delay(Deadline(due, GRACE), record.error, record.obstacle)
     if record.begun is not None:

@@ -113,7 +113,8 @@ class Queue:
     def put(self, task: Task) -> None:
         """Add a task, unless the same or a later task of its series is already running.
 
-        If a task of the series is waiting, the new task replaces it and inherits its position.
+        If a task of the series is waiting, the new task replaces it and inherits its position. A series is
+        all tasks of one schedule.
         """
         series = task.series
         self._dropped.discard(series)
@@ -126,12 +127,15 @@ class Queue:
         self._waiting[series] = task
 
     def add_running(self, task: Task) -> None:
-        """Add a task that another process has started."""
+        """Count a task that another process has started as running, in place of its waiting duplicate."""
         self._supersede(task)
         self._running[task.series] = task
 
     def drop(self, series: Series) -> None:
-        """Remove the waiting task of a series. A running one continues, but is not retried."""
+        """Forget a series (the tasks of one schedule): its waiting task, its failures and its delay.
+
+        A running task continues, but is not retried.
+        """
         if series in self._waiting:
             self._remove_waiting(series)
         if series in self._running:
@@ -178,7 +182,8 @@ class Queue:
         started = []
         for _, series in tuple(self._lines[TaskKind.REPAIR]):
             task = self._waiting[series]
-            # It does not wait for a prune either: most interrupted repairs end without the repository.
+            # Only such a repair has a `purpose`. Its repository is ignored, so that it does not wait for a
+            # prune: most interrupted repairs end without the repository.
             if task.purpose and _Reservations(self._running.values()).allows(replace(task, repository="")):
                 self._remove_waiting(series)
                 self._running[series] = task
@@ -207,17 +212,17 @@ class Queue:
         self._dropped.discard(series)
         if outcome.succeeded or _is_saved_with_gap(task.kind, outcome):
             self._end_delay(series)
-        # `auto_repair` has delays of its own
+        # A failed repair is not delayed here, because `auto_repair` has delays of its own.
         elif task.kind is not TaskKind.REPAIR and not was_dropped:
             self._delay_after_failure(task, outcome)
         if task.kind is TaskKind.STATS:
             self._stats_ended(task, outcome)
 
     def _stats_ended(self, task: Task, outcome: Outcome) -> None:
-        """Track whether the repository is usable, and release its delayed tasks when it becomes usable.
+        """After a STATS task has probed a repository, end the delays that it caused if it has become usable.
 
-        Only the change counts. A repository that is readable all along may still refuse writes, and the delay
-        of those writes must keep growing.
+        It is usable if it opens and has room. Only the change from unusable to usable counts: a repository
+        that is readable all along may still refuse writes, and the delay of those writes must keep growing.
         """
         if not outcome.succeeded or outcome.facts.get("shortage"):
             self._usable.discard(task.series)
@@ -241,13 +246,15 @@ class Queue:
             if repository not in {source, target}:
                 continue
             if task := self._waiting.get(series):
-                # The retry is due in a later minute than the failed task, so that it gets another name.
+                # Bring the retry forward, but not into this minute: a task's name contains the minute in
+                # which it is due, and the failed task may have that name.
                 self._waiting[series] = replace(task, due=min(task.due, now + timedelta(minutes=1)))
             self._end_delay(series)
 
     def _supersede(self, task: Task) -> None:
-        """Remove the waiting task of the same series, unless it is due later than `task`, which replaces
-        it.
+        """Remove the waiting task of the same series, because `task` has started or ended in its place.
+
+        A waiting task that is due later than `task` is another run, and stays.
         """
         waiting = self._waiting.get(task.series)
         if waiting and waiting.due <= task.due:
@@ -258,6 +265,8 @@ class Queue:
         series = task.series
         self._failures[series] += 1
         retry = outcome.ended + retry_delay(task.kind, outcome, self._failures[series])
+        # The delay of a series in `_refused` ends early when its repository becomes usable. A Job whose pod
+        # could not start (``job.pending``) is treated the same way.
         if outcome.is_repository_error or outcome.error == "job.pending":
             self._refused.add(series)
         else:
@@ -267,8 +276,8 @@ class Queue:
         self._delays.set(series, retry)
         if series not in self._waiting and is_retried(task.kind, outcome):
             if task.kind is TaskKind.STATS:
-                # After several edits in one minute the task is dated ahead. A task's name contains its
-                # minute, and the names of the earlier minutes are taken.
+                # A task's name contains the minute in which it is due, so the retry needs a later minute. The
+                # failed task is due in the future if its BackupRepository was edited several times a minute.
                 retry = max(retry, task.due + _STATS_DELAY)
             self.put(replace(task, due=retry))
 
@@ -312,15 +321,21 @@ class Queue:
 
 def retry_delay(kind: TaskKind, outcome: Outcome, failures: int) -> timedelta:
     """Return how long a series is delayed after `failures` consecutive failures, the last with `outcome`."""
+    # A check or verify has found damage, which an early retry would only find again.
     if outcome.status is ExitCode.UNPROVEN and kind not in _BACKUPS:
         return backoff(failures, _FAULT_DELAY)
+    # STATS probes a repository. It is retried soon, because the repository may be about to be created.
     if kind is TaskKind.STATS:
         return min(backoff(failures, _STATS_DELAY), _MAX_STATS_DELAY)
     return backoff(failures)
 
 
 def is_retried(kind: TaskKind, outcome: Outcome) -> bool:
-    """Return whether a failed task is retried after the delay, rather than at its next scheduled time."""
+    """Return whether a failed task is retried after the delay, rather than at its next scheduled time.
+
+    Backups, copies and the probes of a repository (STATS) are retried after any error; other tasks only if
+    the error may be temporary.
+    """
     if _is_saved_with_gap(kind, outcome):
         # Another backup would have the same gap.
         return False
@@ -328,6 +343,7 @@ def is_retried(kind: TaskKind, outcome: Outcome) -> bool:
 
 
 def _is_saved_with_gap(kind: TaskKind, outcome: Outcome) -> bool:
+    """Return whether the task has saved a backup, but reports that it lacks data or has shrunk."""
     return kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL
 
 

@@ -71,7 +71,8 @@ class Schedule:
     def parse(cls, text: str, zone: str = UTC_ZONE, name: str = "") -> Schedule:
         """Parse a schedule such as ``H 2 * * *`` or ``@daily``, or raise InvalidInput.
 
-        The value of each ``H`` is derived from `name`.
+        ``H`` stands for a value that is derived from a hash of `name`, as in Jenkins. It spreads the runs of
+        many clusters over time, while each keeps its own fixed time.
         """
         typed = " ".join(text.split())
         expanded = _NICKNAMES.get(typed.lower(), typed)

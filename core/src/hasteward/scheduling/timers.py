@@ -16,7 +16,7 @@ _MAX_REPLACED = 100
 
 
 class Timers(Generic[KeyT]):
-    """One timer for each key. `expired` takes no longer if there are more timers that have not expired.
+    """One timer for each key, in a heap, so that `expired` need not look at timers that are still running.
 
     If the clock is set back, all timers expire, because they may have been set while the clock was wrong.
     """

@@ -16,6 +16,9 @@ class AppendixSplitter(TailDigest):
     """
 
     def __init__(self, digest: TailDigest, text: _Write, appendix: _Write) -> None:
+        """Send the bytes before the first zero byte to `text` and `digest`, and those after it to
+        `appendix`.
+        """
         self._current = digest
         self._write = text
         self._appendix = appendix
@@ -41,7 +44,7 @@ class AppendixSplitter(TailDigest):
         self._current.update(b"\0")
 
     def update(self, data: bytes | memoryview) -> None:
-        """Do nothing, because `write` receives and digests the same bytes."""
+        """Do nothing: a download passes each chunk to both `update` and `write`, and `write` digests it."""
 
     def hexdigest(self, *, without: int = 0) -> str:
         """Return the digest of the whole stream, except for the last `without` bytes."""

@@ -28,6 +28,7 @@ class PartsDigest(TailDigest):
     """
 
     def __init__(self, algorithm: Algorithm, title: Callable[[bytes], str], most: int) -> None:
+        """Record up to `most` parts. `title` turns a heading of the dump into a part's name, or into ""."""
         super().__init__(algorithm)
         self._name_from_title = title
         self._max_parts = most
@@ -38,7 +39,11 @@ class PartsDigest(TailDigest):
         self._parts: list[Part] = []
 
     def update(self, data: bytes | memoryview) -> None:
-        """Add bytes to the digest, and end the current part at each heading in them."""
+        """Add bytes to the digest, and end the current part at each heading in them.
+
+        A heading is the SQL comment before each object of a dump. The digest at the end of each part lets
+        ``verify`` name the table in which damage begins.
+        """
         if self._title is not None and b"\n" not in self._title:
             self._title += bytes(data[:_MAX_TITLE_BYTES])
         # A heading may begin in the previous chunk.

@@ -61,7 +61,9 @@ class TailDigest:
         self.tail = b""
 
     def update(self, data: bytes | memoryview) -> None:
-        """Add bytes. The last `TAIL_BYTES` of the stream stay in `tail`, and are not digested yet."""
+        """Add bytes. The last `TAIL_BYTES` stay undigested in `tail`, so that `hexdigest` can leave them
+        out.
+        """
         size = len(data)
         if size < TAIL_BYTES:
             data = self.tail + bytes(data)
@@ -140,10 +142,11 @@ def parse_trailer(tail: bytes, nonce: str) -> Trailer | None:
 
 
 def has_ended(tail: bytes, nonce: str) -> bool:
-    """Return whether the last `TRAILER_LENGTH` bytes are our trailer, even if it was damaged in transit.
+    """Return whether `tail`, the last bytes received, is the trailer that ends the stream, even if damaged.
 
-    The process in the pod waits until we have read its trailer. If we waited for an intact one, neither side
-    would end before the timeout.
+    The trailer begins with the stream's random `nonce`, of which a few characters may be wrong. The process
+    in the pod waits until we have read its trailer. If we waited for an intact one, neither side would end
+    before the timeout.
     """
     # This runs for every chunk, so it avoids a loop: XOR gives a zero byte for each matching character.
     size = len(nonce)
@@ -160,6 +163,11 @@ class TrailerHold:
     """
 
     def __init__(self, piece: int = PIECE_BYTES, *, prompt: int = 0) -> None:
+        """Collect small chunks into pieces of `piece` bytes.
+
+        The first `prompt` bytes are passed on as they arrive, for a receiver that waits for the stream's
+        start.
+        """
         self._prompt_bytes_left = prompt
         self._buffer = memoryview(bytearray(piece + TRAILER_LENGTH))
         self._buffered = 0

@@ -166,9 +166,12 @@ def _preamble(*, short: bool) -> str:
 def _download_script(*, fed: bool, short: bool, held: bool = False) -> str:
     """Return the script that runs a command, digests its output on the way to us, and appends the trailer.
 
-    A background subshell kills the process group when standard input closes. Descriptor 3 is the real output,
-    4 collects the exit status, 5 leads to the digest, and 8 is the real input. For the options see
-    `download_argv`.
+    With `fed`, it first reads a text from us, as the command's input. `short` chooses programs that start
+    fast. With `held`, it waits after the trailer, so that the server does not drop output that is unread.
+
+    A background subshell kills the process group when standard input closes, which means that we are gone.
+    Descriptor 3 is the real output, 4 collects the exit status, 5 leads to the digest, and 8 is the real
+    input.
     """
     feed = ""
     run = '$n "$@" </dev/null'
@@ -204,8 +207,11 @@ o=$( trap : TERM; { { trap : TERM; { trap : TERM; """
 def _upload_script(*, fed: bool, short: bool, length: int | None = None) -> str:
     """Return the script that digests its input on the way to a command, and then writes the trailer.
 
+    With `fed`, a text precedes the data, and the command gets it on descriptor 7. `short` chooses programs
+    that start fast. With a `length`, the data ends after that many bytes instead of at the end of the input.
+
     Descriptor 3 is the real output, 4 collects the exit status, 5 leads to the digest, and 8 is the real
-    input. For the options see `upload_argv`.
+    input.
     """
     feed, before, after = "", "", ""
     copy = '$c "$p" <&8' if length is None else f'head -c {length} <&8 3>&- 4>&- 5>&- 8<&- | $c "$p"'
@@ -241,10 +247,14 @@ def download_argv(
     short: bool = False,
     held: bool = False,
 ) -> list[str]:
-    """Wrap the command of a download. `memory_limit` limits its address space in bytes; 0 is no limit.
+    """Wrap `argv` in a script that ends its output with a trailer: `nonce`, exit status and digest.
 
-    With `fed`, the text that is sent first is the command's standard input. `short` starts faster, but costs
-    more for each byte. With `held`, the process waits after the trailer until its input is closed.
+    The trailer proves that the output is complete. `mark` and the id of the `run` appear in the process list,
+    where later runs look for orphans. `memory_limit` limits the address space in bytes; 0 is no limit.
+
+    With `fed`, we first send a text, which becomes the command's standard input. `short` starts faster, but
+    costs more for each byte. With `held`, the process waits after the trailer until its input is closed, so
+    that the server does not drop output that we have not read yet.
     """
     script = _download_script(fed=fed, short=short, held=held)
     kib = memory_limit // 1024
@@ -262,11 +272,14 @@ def upload_argv(
     short: bool = False,
     length: int | None = None,
 ) -> list[str]:
-    """Wrap the command of an upload. Its stdout is redirected to stderr, because stdout carries the trailer.
+    """Wrap `argv` in a script that answers with a trailer: `nonce`, exit status and the digest of its input.
 
-    With `fed`, the command can read the text that is sent first from `FED_DESCRIPTOR`. `short` is as in
-    `download_argv`. With a `length`, the command's input ends after that many bytes, and the process waits
-    after the trailer until its own input is closed.
+    The trailer proves that all data has arrived. It is alone on stdout; the command's output goes to stderr.
+    `mark` and the id of the `run` appear in the process list, where later runs look for orphans.
+
+    With `fed`, we send a text before the data, which the command reads from `FED_DESCRIPTOR`. `short` starts
+    faster, but costs more for each byte. With a `length`, the command's input ends after that many bytes, and
+    the process waits after the trailer until its own input is closed.
     """
     script = _upload_script(fed=fed, short=short, length=length)
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, "0", *argv]
@@ -282,19 +295,21 @@ def local_argv(
     memory_limit: int = 0,
     fed: bool = False,
 ) -> list[str]:
-    """Wrap a command whose streams are pipes on this machine.
+    """Wrap a command on this machine in a script that ends with a trailer: `nonce` and exit status.
 
-    Its trailer only proves that the command has ended, and has no digest. `algorithm` names the digest that
-    we compute ourselves.
+    Local pipes lose nothing, so the trailer has no digest; `algorithm` names the digest that we compute
+    ourselves. With `fed`, we first send a text for the command to read. `memory_limit` limits its address
+    space in bytes; 0 is no limit.
     """
     script = _LOCAL.replace("$run", _LOCAL_RUNS[direction, fed]).replace("$feed", _FEED if fed else "")
     return ["sh", "-c", script, f"{READ_MARK}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
 
 
 def coprocess_argv(argv: Sequence[str], *, run: str, fed: bool) -> list[str]:
-    """Wrap a command that keeps its own input and output, without a digest or a trailer.
+    """Wrap a command whose input and output pass through unchanged, without a digest or a trailer.
 
-    With `fed`, the command reads the text that is sent first from `FED_DESCRIPTOR`.
+    With `fed`, we send a text before the input, which the command reads from `FED_DESCRIPTOR`. So that text
+    appears in no argument, environment variable or file.
     """
     script = f'exec 8<&0\n{_FEED}printf %s "$i" 8<&- | "$@" 7<&0 <&8 8<&-' if fed else 'exec "$@"'
     return ["sh", "-c", script, f"hasteward-coprocess:{run}", *argv]

@@ -254,8 +254,9 @@ class FakeKubernetes:
             raise ApiForbidden(f"not allowed to {verb} {plural}", hint=f"grant: {verb} {plural}")
 
     def _require_container(self, pod: PodRef) -> None:
-        """Raise as an exec does if the pod or its container is missing, unless the test has no pods at
-        all.
+        """Raise the error of a real exec if the pod or its container does not exist.
+
+        A test that has added no pods at all may exec anywhere.
         """
         if not any(kind == PODS.title for kind, _, _ in self.objects):
             return

@@ -95,7 +95,11 @@ class FakeExec:
         fault: StreamFault | None,
         on_call: Callable[[str], None],
     ) -> None:
-        """Work out from the wrapper in `argv` what input to expect. If there is none, run the program now."""
+        """Work out from the wrapper in `argv` what input to expect. If there is none, run the program now.
+
+        `program` stands in for the command, and `stdin` says whether the client has opened its input. `fault`
+        damages this stream. `on_call` gets the name of each later call, and may raise to inject a failure.
+        """
         self._program = partial(program, pod)
         self._argv = argv
         self._fault = fault
@@ -189,7 +193,7 @@ class FakeExec:
                 return True
 
     def _run(self, data: bytes) -> Frames:
-        """Run the program, and prepare the frames of its answer."""
+        """Run the program with `data` as its input, and return the frames of its answer."""
         command = self._argv[_COMMAND:] if self._is_wrapped else self._argv
         fault = self._fault
         data = data[: self._length]

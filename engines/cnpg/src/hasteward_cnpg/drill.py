@@ -81,9 +81,10 @@ def extension_paths(body: Json, provisions: Provisions) -> list[tuple[str, str]]
 
 
 def _cluster_with_image(context: EngineContext, cluster: ClusterRef, options: DrillOptions) -> Json:
-    """Return the Cluster object, with its image replaced if `options` names an image.
+    """Return the Cluster object that the scratch pod is modelled on, with ``--scratch-image`` as its image.
 
-    With such an image the Cluster need not exist.
+    Without that option the Cluster is returned as it is. With it, a backup can be verified even if the
+    Cluster no longer exists.
     """
     try:
         body = cluster_body(context, cluster)

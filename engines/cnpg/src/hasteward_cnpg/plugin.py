@@ -197,7 +197,10 @@ class CnpgEngine(EngineSpec):
     def plan(
         self, context: EngineContext, cluster: ClusterRef, report: TriageReport, targets: tuple[Target, ...]
     ) -> RepairPlan:
-        """Plan the repair of each target, or the promotion of one."""
+        """Plan the repair of each target, or the promotion of one.
+
+        Only some plans create a PVC or replace a member, so the permissions for that are checked here.
+        """
         from hasteward import Remediation
         from hasteward_cnpg.collect.repair_inputs import (
             check_may_create_pvc,
@@ -212,6 +215,7 @@ class CnpgEngine(EngineSpec):
         from hasteward_cnpg.plan.repair import repair_plan
         from hasteward_cnpg.plan.space import SpaceStepKind
 
+        # If an earlier rollback has left reconciliation paused, this repair takes that pause over.
         evidence = without_pause(cluster, report.evidence_as(Evidence), targets[0])
         inputs = read_repair_inputs(context, cluster, evidence)
         if targets[0].remediation is Remediation.PROMOTE:
@@ -230,7 +234,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
-        """Plan how to stop servers that run but do not answer."""
+        """Plan how to stop servers that run but do not answer, so that triage can read their files."""
         from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
         from hasteward_cnpg.evidence import Evidence
         from hasteward_cnpg.plan.repair import stop_plan
@@ -257,7 +261,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def capture(self, context: EngineContext, cluster: ClusterRef, captures: Captures, instance: int) -> None:
-        """Save the files of a member whose server is down."""
+        """Save the files of member number `instance`, whose server is down, as a snapshot in `captures`."""
         from hasteward_cnpg.capture.member import capture_member
 
         capture_member(context, cluster, captures, instance)
@@ -273,7 +277,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
-        """List the databases in a snapshot, and their tables."""
+        """List the databases in a snapshot, or the tables of the database that `place` names."""
         from hasteward_sql.postgresql.contents import contents
 
         return contents(source, place, recursive=recursive)
@@ -320,7 +324,9 @@ class CnpgEngine(EngineSpec):
     def recover(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> PlannedRecovery:
-        """Let the operator replay the archive in a scratch Cluster."""
+        """Plan a point-in-time recovery, in which the operator replays the WAL archive in a scratch
+        Cluster.
+        """
         from hasteward_cnpg.recover import recover
 
         return recover(context, cluster, options)

@@ -48,7 +48,8 @@ class RecoveryResult:
 def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
     """Recover a past moment in a scratch server, and restore its data into the cluster.
 
-    Nothing is restored if the scratch server is to be kept and no database is named.
+    `asked` names the moment, and `request` says how to restore. Nothing is restored if the scratch server is
+    to be kept and no database is named.
     """
     engine = history.engine
     context = history.context
@@ -70,7 +71,10 @@ def recover(history: ClusterHistory, request: RestoreParameters, asked: Recovery
 
 
 def recover_snapshot(history: ClusterHistory, asked: RecoveryOptions, command: str) -> SnapshotEntry | None:
-    """Save a past moment as a recovered snapshot without restoring it. Return None in a dry run."""
+    """Save a past moment as a recovered snapshot, so that ``diff --rows`` can compare it.
+
+    Nothing is restored. `command` is the user's command, for hints. Return None in a dry run.
+    """
     replayed = _replay(history, replace(asked, compares=True), command)
     if replayed is None:
         return None
@@ -92,13 +96,18 @@ class _ReplayResult:
 
 
 def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _ReplayResult | None:
-    """Recover in a scratch server, and save or keep its data. None if the plan was not approved."""
+    """Plan a recovery and run it in a scratch server. Return None if the plan is not approved.
+
+    Depending on `asked`, the server is then dumped into a snapshot, left running, or both. `command` is the
+    user's command, for hints.
+    """
     context = history.context
     spec = history.engine.require(Capability.RECOVER)
     options = _with_backups(history, asked)
     expires = context.run.started + _LIFETIME
     with suggesting_alternatives(history, options, command):
-        # The guards behind `check_lease` would mistake a call for the first change of live data.
+        # A recovery changes no live data, so it gets an empty `check_lease`: the real one also triggers the
+        # guards that run before the first such change.
         planned = spec.recover(
             context=replace(context, check_lease=lambda: None), cluster=history.cluster, options=options
         )
@@ -121,7 +130,11 @@ def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _R
 
 
 def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOptions:
-    """Return the options with the target time in UTC, and with access to the cluster's backups."""
+    """Return the options with the target time in UTC, and with callbacks that list the cluster's backups.
+
+    With the two ``flag_`` callbacks, the engine reports on which side of the target a backup really lies, so
+    that a refusal can suggest the right backup.
+    """
     time = asked.target.time.astimezone(UTC) if asked.target.time else None
     return replace(
         asked,
@@ -226,6 +239,7 @@ def _restore_recovered(history: ClusterHistory, request: RestoreParameters, conf
     context = history.context
 
     def approve(plan: Plan) -> bool:
+        # `after` is the last restore or undo that had run when the plan was made.
         if plan.gives_up and plan.after != confirmed.after:
             raise outdated("another restore or undo has run")
         for subject in confirmed.replaced:

@@ -11,7 +11,10 @@ from hasteward.ports.context import EngineContext
 
 
 def require_admission(context: EngineContext, cluster: ClusterRef, plan: RepairPlan) -> None:
-    """Raise Refused if a quota or a policy would not admit a pod or a PVC that the plan creates."""
+    """Raise Refused if a quota or a policy would not admit a pod or a PVC that the plan creates.
+
+    Each object is tried in a dry run, so that the repair is refused before its first change, not halfway.
+    """
     for text in _kubernetes_manifests(plan):
         try:
             body = json.loads(text)
@@ -22,7 +25,10 @@ def require_admission(context: EngineContext, cluster: ClusterRef, plan: RepairP
 
 
 def _kubernetes_manifests(plan: RepairPlan) -> list[str]:
-    """Return the distinct values of the acts' arguments whose name begins with the word `MANIFEST`."""
+    """Return the JSON of each pod and PVC that the plan creates, without duplicates.
+
+    An act has such JSON in an argument called ``manifest``, or ``manifest NAME`` if it has several.
+    """
     manifests = []
     for treatment in plan.treatments:
         for act in treatment.acts:

@@ -32,7 +32,11 @@ def saved_branches(
     repository: Repository | None,
     result: RepairResult,
 ) -> list[SavedBranch]:
-    """Return the branches whose rows can be compared, also those that an interrupted run has saved."""
+    """Return the snapshots of the data that the repair has given up, to suggest ``diff --rows`` on them.
+
+    Snapshots of an interrupted run that this repair has finished count too. The result is empty if the engine
+    cannot compare rows.
+    """
     members = _captured_members(result)
     if not members or not compares_rows(engine, context.options):
         return []
@@ -55,6 +59,8 @@ def _captured_members(result: RepairResult) -> dict[str, int]:
     # A member that is promoted or starts the cluster may be captured too, but its data stays.
     overwritten = [target for target in targets if target.capture and target.remediation.overwrites]
     members = {target.member: target.ordinal for target in overwritten}
+    # These members lose their data because a target is promoted or starts the cluster. Only the reports have
+    # their ordinals.
     overruled: set[str] = set()
     for target in targets:
         overruled.update(target.captures)

@@ -19,8 +19,9 @@ from hasteward.pipelines.repair.decision import (
 def candidate_requests(report: TriageReport) -> Iterator[RepairRequest]:
     """Yield the forced repairs with which the user could decide whose data stays.
 
-    A member that may have data of its own can be overwritten or promoted. The caller offers only the
-    requests that pass the gates.
+    A member is disputed if it has commits of its own, or if its files do not show how recent its data is (it
+    is illegible). Such a member can be overwritten or promoted. The caller offers only the requests that pass
+    the gates.
     """
     members = [member for member in report.assessments if member.ordinal is not None]
     disputed = [member for member in members if has_branch(member) or member.member in report.illegible]
@@ -35,7 +36,7 @@ def candidate_requests(report: TriageReport) -> Iterator[RepairRequest]:
 
     serving = set(report.primaries) & set(report.donors)
     if not report.illegible and not serving <= {member.member for member in disputed}:
-        return  # The engine does not say what the primary would lose.
+        return  # No promotion is offered, because the report does not say what the primary would lose.
     # The members with the latest data are equivalent, so only the first is offered.
     newest = [member for member in undisputed if member.member in report.newest]
     to_promote = disputed if serving else newest[:1] + disputed
@@ -70,11 +71,11 @@ def format_choices(choices: Sequence[RepairChoice]) -> str:
 
 
 def decide_forced_relief(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal | None:
-    """Decide the repair of a primary whose full volume can be freed only by giving up replicas.
+    """Decide the repair of a primary whose full volume can be freed only by removing WAL that replicas need.
 
-    That needs ``--force`` and the number of such a replica; otherwise it is refused. Return None if the case
-    does not apply, so that the other gates decide. No member is overwritten here: a later run, which passes
-    all gates, clones the replicas.
+    Those replicas are then lost, so this is refused unless the user names one of them with ``-i N --force``.
+    Return None if the case does not apply, so that the other gates decide. No member is overwritten here: a
+    later run, which passes all gates, clones the replicas.
     """
     forced = report.forced_relief
     if forced is None or request.promote is not None:

@@ -88,7 +88,10 @@ def describe_data(member: Assessment) -> str:
 
 
 def describe_data_at_risk(report: TriageReport, member: Assessment) -> str:
-    """Describe what overwriting the member would lose, also if its files are illegible."""
+    """Describe what overwriting the member would lose.
+
+    The text is vague for an illegible member, whose files do not show how its data relates to the others'.
+    """
     if member.member in report.illegible:
         return f"whatever only {member.member} may have"
     return describe_data(member)

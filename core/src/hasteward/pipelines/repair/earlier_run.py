@@ -14,7 +14,11 @@ from hasteward.pipelines.repair.executor import RepairRun, execute_treatment, ro
 
 
 def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: bool = False) -> Plan:
-    """Return the plan that finishes or undoes the treatments of a dead run. `only_back` undoes them all."""
+    """Return the plan, as the user confirms it, for the treatments in the journal of a dead run.
+
+    A treatment that is complete or past its point of no return (`forward`) is finished. The others are
+    undone, last first. With `only_back`, all are undone.
+    """
     where = f"{cluster.namespace}/{cluster.name}"
     finishes = False
     to_finish: list[Step] = []
@@ -38,10 +42,11 @@ def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: boo
 
 @dataclass(frozen=True, slots=True)
 class EarlierRun:
-    """The result of `finish_earlier_run`. `treated` are the members whose treatments were finished.
+    """The result of `finish_earlier_run`.
 
-    `journal` is set if acts are left that must wait until other members have been treated, or a fence
-    that has stayed for the reason `held`.
+    `agreed` is False if the plan was not approved. `treated` and `undone` are the members whose treatments
+    were finished and undone. `journal` is set if work is left: acts that must wait until other members have
+    been treated, or a fence that must stay. `held` then says why the fence stays.
     """
 
     agreed: bool
@@ -58,6 +63,7 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
     """
     plan = leftover_plan(run.cluster, journal)
     has_postponed_acts = any(record.postponed for record in journal.records)
+    # Postponed acts wait for other members, so they become part of the caller's new plan.
     if has_postponed_acts and not plan.steps:
         return EarlierRun(agreed=True, journal=journal)
     if any(record.forward and _has_pending_capture(record) for record in journal.records):
@@ -83,11 +89,16 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
 
 
 def _has_pending_capture(record: Record) -> bool:
+    """Return whether the treatment still has to save a member's files, for which it needs the repository."""
     return any(entry.act.kind == CAPTURE and not entry.over for entry in record.entries)
 
 
 def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:
-    """Read the journal again under the Lease. Raises Refused if its run was alive and has continued."""
+    """Read the journal again now that this run holds the Lease, take it over, and return it.
+
+    `journal` was read before the Lease was taken. If it has changed since, its run was not dead and the
+    approved plan is outdated, so Refused is raised.
+    """
     current = load_journal(run.context, run.cluster)
     if current is None or current.records != journal.records:
         raise Refused(

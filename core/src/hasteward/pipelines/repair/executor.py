@@ -45,7 +45,10 @@ class RepairRun:
 
     @contextlib.contextmanager
     def guarded(self) -> Iterator[None]:
-        """Within the block, the approval of a plan locks the cluster. Nested blocks share the Lease."""
+        """Within the block, use a `context` that takes the cluster's Lease as soon as a plan is approved.
+
+        Nested blocks share the Lease, which is released at the end of the outermost block.
+        """
         if self.is_guarded:
             yield
             return
@@ -140,7 +143,11 @@ def _heal(run: RepairRun, order: HealRequest) -> None:
 
 
 def execute_treatment(run: RepairRun, treatment: StoredTreatment) -> None:
-    """Have the engine execute a treatment. Raises RunFailed if it returns before all acts are done."""
+    """Have the engine execute a treatment. Raises RunFailed if it returns before all acts are done.
+
+    `Overtaken` means that others have changed the cluster, so the treatment must not be finished. It is then
+    marked as given up in the journal, which allows the caller to undo it.
+    """
     try:
         _heal(run, HealRequest(treatment, run.escrow))
     except Overtaken as error:
@@ -172,6 +179,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
             text = f"the repair of {member} has passed the point of no return ({barrier.act.text})"
             report_unfinished(run, text, error)
             raise
+        # `held` is the reason why a fence must stay, because it protects data.
         if held := roll_back(run, journal):
             add_fence_to_error(held, error)
             raise
@@ -244,7 +252,7 @@ def roll_back(
 
 
 def _triage_before_undo(run: RepairRun) -> TriageReport | None:
-    """Triage the cluster before an undo. Return None if the triage fails.
+    """Triage the cluster, so that the engine can tell whether lifting a fence is safe. None if that fails.
 
     People and operators may have changed the cluster since the journal was written.
     """
@@ -256,5 +264,8 @@ def _triage_before_undo(run: RepairRun) -> TriageReport | None:
 
 
 def _unfinished_records(journal: StoredJournal) -> tuple[Record, ...]:
-    """Return the journal's records that have postponed acts, or a fence that has stayed."""
+    """Return the records that must stay in the journal: those with postponed acts, or not fully undone.
+
+    A record is still to be undone (`backward`) if its fence had to stay.
+    """
     return tuple(record for record in journal.records if record.postponed or record.backward)

@@ -1,8 +1,9 @@
 """Decide which members a repair may touch. Pure: a report and a request in, targets or a refusal out.
 
 The rules are in docs/explanation/promises.md. In short: data that may be the latest is never overwritten, and
-if that cannot be determined, the repair refuses, even with --force. The one exception is that of
-`TriageReport.illegible`: a person may decide, and all files that are overwritten are captured.
+if that cannot be determined, the repair refuses, even with --force. The one exception is an illegible member,
+whose files were read but do not show how recent its data is: then a person may decide, and all files that are
+overwritten are captured.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from hasteward.pipelines.repair.promotion import decide_blind_promotion, decide_
 
 def decide(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal:
     """Return the members that the requested repair may touch, or the reason why it is refused."""
+    # `unrepaired` is the engine's reason for not repairing this kind of cluster at all.
     if report.unrepaired:
         finding = next((diagnosis for diagnosis in report.diagnoses if diagnosis.remedy), None)
         hint = (
@@ -127,7 +129,10 @@ def _waiting_prefix(report: TriageReport) -> str:
 
 
 def _with_choices(report: TriageReport, refusal: GateRefusal) -> GateRefusal:
-    """Return the refusal with every forced repair that the gates would allow. No choice is preferred."""
+    """Add to the refusal each ``--force`` repair that would pass the gates, as a choice for the user.
+
+    The choices replace the refusal's hint, if there are any.
+    """
     choices = []
     for request in candidate_requests(report):
         decision = decide(report, request)
@@ -198,7 +203,10 @@ def _skip_message(report: TriageReport, member: Assessment) -> str:
 
 
 def _all_stopped(report: TriageReport) -> bool:
-    """Return whether there is no primary, although it is proven which member has the latest data."""
+    """Return whether the cluster is down (no primary), and it is proven which member has the latest data.
+
+    That member can then start the cluster again without a decision by the user.
+    """
     return report.authority is Authority.PROVABLE and not report.primaries
 
 
@@ -290,10 +298,11 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Repa
 def _target_despite_illegible(
     report: TriageReport, request: RepairRequest, member: Assessment
 ) -> Target | GateRefusal:
-    """Return the member that the user has named as a target, while some members' files are illegible.
+    """Return the member that the user has named with ``--force`` as a target, or a gate's refusal.
 
-    A legible member keeps a remediation that is milder than a reseed. A member that is overwritten is always
-    captured first, unless it is known to have no data.
+    This is for a cluster with illegible members, whose files do not show how recent their data is. The named
+    member is reseeded, unless it is legible and only needs space, a restart or a rewind. If it is
+    overwritten, it is always captured first, unless it is known to have no files.
     """
     is_legible = member.member not in report.illegible
     if is_legible and member.remediation is Remediation.RELIEF:
@@ -463,10 +472,11 @@ def _authority_gate(
 
 
 def _primary_lacks_data(report: TriageReport, member: Assessment) -> bool:
-    """Return whether the latest data is known not to be on the primary.
+    """Return whether the latest data is known not to be on the primary, for the decision about `member`.
 
-    With illegible members the report's authority is undeterminable, but the legible members can still be
-    compared. That comparison counts only if `member` is legible.
+    If the files of some members do not show how recent their data is (they are illegible), the authority is
+    undeterminable, but `report.newest` still ranks the other members. That ranking is used only if `member`
+    is one of those others.
     """
     if report.authority is Authority.UNDETERMINABLE and member.member not in report.illegible:
         return bool(report.newest) and not set(report.newest) & set(report.primaries)

@@ -26,6 +26,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
         return report
     if journal is None:
         return report
+    # Any treatment that has not run to its end may still have a fence in place.
     fenced = not all(record.forward and record.over for record in journal.records)
     is_interrupted = _is_interrupted(context, report)
     summary = "a repair was interrupted" if is_interrupted else "a repair is running, or was interrupted"
@@ -52,7 +53,10 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
 
 
 def _is_interrupted(context: EngineContext, report: TriageReport) -> bool:
-    """Return whether the repair's run is known to be dead. Its Lease outlives a kill by up to a minute."""
+    """Return whether the run that has left the repair's journal is known to be dead.
+
+    The answer is False if that cannot be read, and for up to a minute after a kill, until the Lease expires.
+    """
     try:
         repair = open_repair(context.kubernetes, report.cluster, context.clock.now())
     except HastewardError:

@@ -45,10 +45,11 @@ def triage(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Triag
 def triage_stopped(
     engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport
 ) -> OfflineTriage:
-    """Stop the members whose data can be read only then, read it, and start them again.
+    """Stop the members whose data cannot be read while they run, read it, and start them again.
 
-    Returns the report that is made afterwards; what the members' data showed is emitted as an event. If the
-    run is killed, a journal is left, and `hasteward undo` starts the members again.
+    `before` is the triage of the running members; it is returned if nothing is stopped. Otherwise the result
+    has a new triage from after the restart, or the triage of the stopped members if they must stay fenced. If
+    the run is killed, a journal is left, and `hasteward undo` starts the members again.
     """
     plan = plan_stop(engine, context, cluster, before)
     if not plan.treatments:
@@ -59,7 +60,7 @@ def triage_stopped(
         if not run.context.approve(describe_stop(cluster, plan)):
             return OfflineTriage(before, agreed=False)
         with members_stopped(run, plan) as stopped:
-            pass
+            pass  # Entering the block stops and reads the members; leaving it starts them again.
     if stopped.stays:
         return OfflineTriage(stopped.report)
     return OfflineTriage(
@@ -70,8 +71,11 @@ def triage_stopped(
 def mark_hanging_illegible(now: TriageReport, then: TriageReport, stopped: Collection[str]) -> TriageReport:
     """Return the report `now`, with the members that hang again after a stop marked as illegible.
 
-    `then` is the report from the time when the members were `stopped`. If nothing else was unknown then,
-    another stop would end the same way. Marking the members as illegible lets the user decide instead.
+    "Illegible" means that no further reading helps, and allows the user to decide with ``--force``. Without
+    the mark the repair could only ask for another stop, which would end the same way.
+
+    `then` is the report from the time when the members were `stopped`. The mark is set only if that report
+    lacked no evidence, and the primary and the donors of that time are still there.
     """
     down = [member.member for member in now.assessments if member.health is Health.DOWN]
     hanging = [name for name in down if name in stopped]
@@ -96,7 +100,8 @@ def plan_harmless_stop(
 ) -> RepairPlan:
     """Return the engine's plan to stop members if no client would notice it, otherwise an empty plan.
 
-    A stop is considered only if there is no primary, and it is unclear whose data should stay.
+    A stop is considered only if there is no primary, and it is unclear whose data should stay. `quiet`
+    suppresses the warning if the engine refuses to stop them.
     """
     in_doubt = before.authority in {Authority.UNDETERMINABLE, Authority.DIVERGED}
     if not engine.supports("plan_stop") or before.primaries or not in_doubt:
@@ -159,10 +164,10 @@ def describe_stop(cluster: ClusterRef, plan: RepairPlan, last: str = "undo all o
 
 @dataclass(slots=True)
 class StoppedMembers:
-    """The members are stopped, and `report` is what their data shows.
+    """Members that are stopped for a triage, and the `report` on what their data shows.
 
-    If the caller sets `continued`, nothing is undone, and the caller has to close the journal. `stays`
-    is set afterwards if the members cannot be started again without a repair.
+    The caller sets `continued` if a repair goes on from the stop. Then nothing is undone, and the caller has
+    to close the journal. `stays` is set afterwards if the members cannot be started again without a repair.
     """
 
     journal: StoredJournal
@@ -180,7 +185,8 @@ class StoppedMembers:
 def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers]:
     """Stop the members, triage the cluster, and yield the result while they stay stopped.
 
-    The stop is undone at the end of the block, also after an error, unless the caller has set `continued`.
+    The stop is undone at the end of the block, also after an error. A caller that goes on to repair the
+    stopped members prevents that by setting `continued` on the result.
     """
     records = tuple(new_record(run, treatment) for treatment in plan.treatments)
     journal = create_journal(run.context, run.cluster, records)
@@ -222,9 +228,10 @@ def _undo_stop(run: RepairRun, journal: StoredJournal) -> Held | None:
 
 
 def release_acts(stopped: Record) -> tuple[Act, ...]:
-    """Return the acts that undo the reversible acts of a stop, last act first.
+    """Return the acts that lift a stop, for the end of a repair that goes on from that stop.
 
-    An act's argument ``release``, if present, is the text that describes undoing it.
+    There is one for each reversible act in the record `stopped`, last act first. Its text for the plan is the
+    original act's argument ``release``, if present.
     """
     done = [entry.act for entry in stopped.entries if entry.act.reversal is Reversal.REVERSIBLE]
     return tuple(

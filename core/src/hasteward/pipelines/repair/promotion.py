@@ -54,10 +54,10 @@ def decide_promotion(
 
 
 def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDecision | GateRefusal:
-    """Decide a forced promotion while the files of some members are illegible.
+    """Decide a forced promotion while the files of some members do not show how recent their data is.
 
-    A member that is known to be behind is still refused. Every other member is captured first, unless it is
-    proven that it can follow the promoted member.
+    Those members are called illegible. A member that is known to be behind is still refused. Every other
+    member is captured first, unless it is proven that it can follow the promoted member.
     """
     is_legible = member.member not in report.illegible
     is_newest = is_legible and member.member in report.newest
@@ -86,7 +86,10 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDe
 
 
 def _extra_captures(report: TriageReport, member: Assessment, captured: list[Assessment]) -> list[Assessment]:
-    """Return the other members whose files the engine wants saved although they have no branch."""
+    """Return further members to capture before `member` is promoted, besides those already in `captured`.
+
+    They have no commits of their own, but the engine's triage asks for their files to be saved.
+    """
     wanted = [other for other in report.assessments if other.capture and not other.blank]
     return [other for other in wanted if other is not member and other not in captured]
 
@@ -106,8 +109,9 @@ def _members_with_other_data(report: TriageReport, member: Assessment) -> list[A
 def _newest_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, _others: list[Assessment]
 ) -> GateRefusal | None:
-    """Refuse to promote a member without the latest data, even with ``--force``, unless the members
-    diverged.
+    """Refuse to promote a member without the latest data, even with ``--force``.
+
+    If the members have diverged, none has all the data, so any member passes.
     """
     if report.authority is Authority.DIVERGED or member.member in report.newest:
         return None

@@ -30,7 +30,8 @@ class UndoResult:
 
     `run` is the run that was undone, and `undone` describes its acts; both are empty if there was nothing to
     undo. `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
-    determined whether there is a restore to undo.
+    determined whether there is a restore to undo. `untriaged` means that the engine does not triage this
+    cluster, so no triage is suggested.
     """
 
     run: str

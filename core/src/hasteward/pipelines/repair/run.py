@@ -147,7 +147,11 @@ def repair(
 
 
 def _repair_rest(run: RepairRun, earlier: EarlierRun) -> RepairResult:
-    """Repair what is left after the treatments of a dead run were finished or undone."""
+    """Repair what is left after the treatments of a dead run were finished or undone.
+
+    `earlier.journal` is set if that run still has postponed acts or a fence; the new plan then includes them.
+    The triage waits for servers that were just started, unless a fence had to stay (`earlier.held`).
+    """
     instance = run.request.instance
     if instance is not None and instance in {target.ordinal for target in earlier.treated}:
         # the requested member was treated just now, and must not be treated twice
@@ -165,10 +169,11 @@ def _triage(run: RepairRun) -> TriageReport:
 
 
 def _wait_for_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
-    """Repeat the triage while all unhealthy members are recovering, for at most `_RECOVERY_SECONDS`.
+    """Repeat the triage while all unhealthy members only need time, for at most `_RECOVERY_SECONDS`.
 
-    A member that was started a moment ago is never treated. If this run has started it, the run also waits
-    for the outcome; otherwise the command that finishes a repair would have to be typed twice.
+    A repair never treats a member that is still starting. Without this wait, a run that has just started
+    members would end undecided, and the user would have to repeat the command. There is no wait if the
+    database's operator is ending an outage (`report.recovering`): `watch_recovery` is for that.
     """
     clock = run.context.clock
     deadline = clock.monotonic() + _RECOVERY_SECONDS
@@ -221,7 +226,8 @@ def _stop_plan(run: RepairRun, before: TriageReport) -> RepairPlan:
     """
     context = run.context
     if run.request.force:
-        # after an earlier stop, a server that hangs again seems to be starting; --force does not wait for it
+        # After an earlier stop, a server that hangs again looks as if it were starting, and the engine would
+        # give it `heal_seconds` before stopping it. --force does not wait for that.
         context = replace(context, tuning=replace(context.tuning, heal_seconds=0))
     if context.depth is Depth.STOP:
         return plan_stop(run.engine, context, run.cluster, before)
@@ -249,7 +255,8 @@ def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
         with members_stopped(run, plan) as stopped:
             result = _start_from_stopped(run, stopped, context.approve, harmless=plan.harmless)
     if result is not None:
-        if stopped.stays:  # the start was not approved, but this was no dry run
+        # `stays` is the error that says why the members cannot be started again without a repair.
+        if stopped.stays:
             raise stopped.stays
         return result
     if stopped.stays:
@@ -265,7 +272,8 @@ def _start_from_stopped(
     """If there is no primary, bootstrap or promote a member while the members are still stopped.
 
     Once they are started again, their data could no longer be read. Return None if this does not apply, so
-    that the ordinary repair follows. `harmless` means that the stopped members were not serving anyway.
+    that the ordinary repair follows. `approve` confirms the repair's plan; the stop was confirmed already.
+    `harmless` means that the stopped members were not serving anyway.
     """
     report = stopped.report
     records = stopped.journal.records
@@ -288,6 +296,7 @@ def _start_from_stopped(
         describe_repair(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=release_steps)
     ):
         return replace(result, dry_run=True)
+    # From here on the stop is part of the treatment, whose last acts lift it.
     stopped.continued = True
     stopped.journal.set((continued_record(records[0], plan.treatments[0]),))
     treat_member(run, stopped.journal, 0)
@@ -355,7 +364,10 @@ def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | 
 
 
 def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
-    """Lift the fences that have stayed from before, triage again, and close the journal."""
+    """End a repair after its treatments: triage again, close the journal, and return the new report.
+
+    First, the fences that an earlier run had to leave are lifted. Raises Held if one still protects data.
+    """
     if held := roll_back(run, journal):
         raise held
     try:
@@ -363,7 +375,7 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
         if any(record.target.remediation is Remediation.RELIEF for record in journal.records):
             after = _wait_for_recovery(
                 run, after
-            )  # no act of a relief waits for the other members to reconnect
+            )  # The acts that free space do not wait for the other members to reconnect.
         close_journal(run, journal)
     except (HastewardError, KeyboardInterrupt) as error:
         report_unfinished(run, "all members have been treated, but the journal still exists", error)
@@ -372,8 +384,10 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
 
 
 def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> RepairPlan:
-    """Let the engine plan the treatments, and check the plan, the repository and the admission of its
-    pods.
+    """Return the engine's plan for the targets, after checking all that can be checked before a change.
+
+    The plan must match the targets, the repository must be usable if something may be saved, and Kubernetes
+    must admit the pods and PVCs that the plan creates.
     """
     if not targets:
         return RepairPlan(())
@@ -424,6 +438,7 @@ def _captured_in_time(treatment: Treatment) -> set[str]:
     """Return the members that the treatment captures before its first act that can destroy data."""
     captured = set()
     for act in treatment.acts:
+        # A HOLD cannot be undone either, but it only stops a member.
         if act.reversal is Reversal.FORWARD_ONLY and act.kind != HOLD:
             break
         if act.kind == CAPTURE:
@@ -458,7 +473,10 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
 
 
 def _undumpable_members(report: TriageReport) -> set[str]:
-    """Return the illegible members that are down. Their files can be captured, but they cannot be dumped."""
+    """Return the members that are down and whose files do not show how recent their data is (illegible).
+
+    The escrow does not try to dump them. Their files can still be captured.
+    """
     down = {member.member for member in report.assessments if member.health is Health.DOWN}
     return down & set(report.illegible)
 

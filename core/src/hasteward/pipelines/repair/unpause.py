@@ -61,8 +61,9 @@ def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Unpa
 
 
 def _plan(cluster: ClusterRef, journal: StoredJournal) -> Plan:
-    """Return the plan that undoes the repair, or only resumes the operator if a treatment must be
-    finished.
+    """Return the plan for ending the pause of an interrupted repair, as the user confirms it.
+
+    It undoes the repair. If a treatment is past its point of no return, it only resumes the operator.
     """
     steps = []
     for record in reversed(journal.records):

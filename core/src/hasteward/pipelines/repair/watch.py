@@ -16,7 +16,7 @@ _REPORT_SECONDS = 30.0
 
 
 def watch_plan(report: TriageReport) -> Plan:
-    """Return the plan of a repair that begins by watching."""
+    """Return the plan of a repair that at first only watches the database's operator end the outage."""
     return Plan(
         f"repair {report.cluster.namespace}/{report.cluster.name}",
         (Step("watch the operator's recovery"), Step("if it gets stuck, take over with a new plan")),
@@ -25,9 +25,10 @@ def watch_plan(report: TriageReport) -> Plan:
 
 
 def watch_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
-    """Repeat the triage until the recovery has ended, needs help, or outlasts ``--heal-timeout``.
+    """Repeat the triage while the database's operator recovers the cluster, and return the last report.
 
-    Nothing is changed, and no Lease is held.
+    This ends when the recovery is over, needs help, or outlasts ``--heal-timeout``. Nothing is changed, and
+    no Lease is held.
     """
     context = run.context
     clock = context.clock
@@ -38,8 +39,9 @@ def watch_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
             context.reporter.emit(PhaseStarted("triage", f"watching: {report.recovering}"))
             next_report = clock.monotonic() + _REPORT_SECONDS
         clock.sleep(_PAUSE_SECONDS)
-        # Helper pods would hold the volumes that the operator's pods need.
+        # A plain triage, because the helper pods of a deep one would hold volumes that the operator needs.
         report = triage(context=replace(context, depth=Depth.PLAIN), cluster=run.cluster)
         if not report.recovering and not report.healthy:
+            # The operator seems to be stuck: get the deep report that a repair needs.
             report = triage(context=context, cluster=run.cluster)
     return report

@@ -28,7 +28,10 @@ def required_features(options: RestoreOptions) -> dict[Feature, str]:
 
 
 def require_consistent(options: RestoreOptions, *, dropped_tables: bool = False) -> None:
-    """Raise InvalidInput for options that do not go together. `dropped_tables` is as in `EngineInfo`."""
+    """Raise InvalidInput for restore options that do not go together.
+
+    `dropped_tables` means that the engine can restore a table under its own name, so without ``--as``.
+    """
     if options.original_is_gone and options.only_adds:
         flag = "--table" if options.table else "--as"
         raise _conflict(f"what {flag} restores cannot take the original's place", "omit --original-is-gone")
@@ -64,10 +67,10 @@ def require_backups(listed: Sequence[SnapshotEntry], source: ClusterRef) -> None
 def newest_unambiguous(
     command: str, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
 ) -> SnapshotEntry | None:
-    """Return the snapshot that ``latest`` means when no live cluster is asked for its identity.
+    """Return the snapshot that ``latest`` means with ``--from-cluster``, whose identity is not known.
 
-    Raises Refused if two clusters with this name were backed up during the same period, because the newest
-    backup could be of either. `command` is the user's command, for the hint.
+    Raises Refused if two clusters with this name were backed up during the same period, because the user
+    could mean either. `listed` is newest first. `command` is the user's command, for the hint.
     """
     newest = newest_proven(listed, *wanted)
     if newest is None:
@@ -112,7 +115,10 @@ def require_in_backup(manifest: Manifest, databases: Sequence[str], table: str) 
 
 
 def emptied_tables(manifest: Manifest, options: RestoreOptions) -> list[str]:
-    """Return the tables that the restore would leave empty, because their rows are not in the backup."""
+    """Return the tables that the restore would leave empty, because their rows are not in the backup.
+
+    There are none with ``--as`` or ``--table`` (`only_adds`), which replace no database.
+    """
     if options.only_adds:
         return []
     without_rows: dict[str, list[str]] = manifest.catalog.get("without_rows", {})

@@ -90,6 +90,7 @@ def restore(
     context = with_shared_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
     copies_database = bool(request.options.rename) and not request.options.table
+    # On a shared server, a copy made with --as belongs to this cluster, whatever the cluster selects.
     share = replace(context.share, claims=copies_database)
     context = replace(context, databases=tuple(name for name in named if name), share=share)
     run = _RestoreRun(engine, context, cluster, repository, request, identify(engine, context, cluster))
@@ -149,7 +150,7 @@ class _RestoreRun:
     repository: Repository
     request: RestoreParameters
     identity: Identity | None
-    #: set by `choose` if the snapshot is to be the target's own, and the engine identifies clusters
+    #: checks that a snapshot is of this cluster; None with ``--from-cluster``, or if there is no identity
     owner: SnapshotOwner | None = None
     #: why ``latest`` is not the newest backup; whoever confirms a plan must see it, too
     older: tuple[str, ...] = ()
@@ -160,7 +161,10 @@ class _RestoreRun:
         return self.request.snapshot not in {LATEST, LATEST_VERIFIED}
 
     def choose(self) -> SnapshotEntry:
-        """Return the snapshot to restore, and set `owner` and `older`.
+        """Return the snapshot to restore.
+
+        This also sets `owner`, for the later checks that the snapshot is this cluster's, and `older`, the
+        warnings that the plan repeats if the newest backup was passed over.
 
         Raises Refused if ``latest`` is the backup of a cluster that was recreated or emptied: the user may
         want the data from before that, and has to choose by id.
@@ -239,10 +243,11 @@ class _RestoreRun:
         self.context.reporter.emit(Warned("snapshot.shrunk", f"{text}; {earlier_hint}"))
 
     def _find_unrecorded_collapse(self, entry: SnapshotEntry) -> _Shrinkage:
-        """Look for a collapse in size that no gap records, in the series of a copied backup.
+        """Find the last backup before a sudden drop in size, if `entry` was copied from another repository.
 
-        The first backup in a new repository has nothing to be compared with, so it has no gap. In the
-        repository that it is copied to, the older backups can still show the collapse.
+        A backup normally records such a drop itself, as a gap. The first backup in a new repository cannot,
+        as it has nothing to be compared with. So its copy is compared with the older backups here. The result
+        is empty if there is no drop, or if a gap records it already.
         """
         newest = entry.snapshot
         if not newest.copied or newest.size is None:
@@ -408,7 +413,8 @@ def _gap_note(gap: BackupGap) -> str:
 
 
 def _previous_backup_hint(repository: Repository, taken: SnapshotEntry, command: str) -> str:
-    """Return a hint to try the backup before `taken`, which lacks a requested file; "" if there is none.
+    """Return a hint to try the previous backup, because `taken` lacks a requested file; "" if it is the
+    first.
 
     A manifest lists no files, so there is no search for the backup that has the file.
     """

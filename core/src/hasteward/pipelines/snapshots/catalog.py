@@ -67,8 +67,11 @@ def find_snapshot(
 
     ``latest`` is the newest proven snapshot that matches a `wanted` filter and is not known to be damaged or
     incomplete. ``latest-verified`` must also have passed a restore test. If several filters match snapshots
-    of the same job, the first filter wins. `chosen` replaces the rule that the newest candidate is taken.
-    `tell` receives warnings. `listed` are the repository's entries, if the caller already has them.
+    of the same job, the first filter wins; it also says which databases and rows are wanted.
+
+    `chosen` replaces the rule that the newest candidate is taken. `selections` read from the manifest what an
+    old backup holds, if no tag says so. `tell` receives warnings. `listed` are the repository's entries, if
+    the caller already has them.
 
     Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the snapshot does not
     match `wanted`. Raises Unproven if all candidates for ``latest`` are damaged.
@@ -106,6 +109,7 @@ def find_snapshot(
         )
     if entry.damaged:
         entry = _fall_back_to_undamaged(entry, best, wanted, tell)
+    # A database or table that was asked for by name may have been dropped before the newest backup.
     if wanted[0].required:
         entry = newest_with_required(
             repository, fallback_backups(entry, unflagged, wanted), wanted[0], now, tell
@@ -175,7 +179,10 @@ def require_one_cluster(listed: Sequence[SnapshotEntry], wanted: SnapshotFilter)
 
 
 def incomplete_databases(snapshot: Snapshot, selected: Selection) -> list[str]:
-    """Return the selected databases that are flagged as possibly incomplete in the snapshot."""
+    """Return the selected databases that are flagged as possibly incomplete in the snapshot.
+
+    A backup flags a database if a restore or a migration was changing it during the dump.
+    """
     return [name for name in snapshot.incomplete if selected.holds(name)]
 
 
@@ -213,6 +220,7 @@ def _warnings_about_latest(
             )
         yield Warned(OLDER_SNAPSHOT, text)
     last = max(matching, key=lambda entry: entry.snapshot.time)
+    # `followers` are backups that were made after this one, but have an earlier date.
     if last.followers or (now and last.snapshot.time > now + MAX_CLOCK_SKEW):
         text = f"a clock was or is wrong: snapshot {describe_snapshot(last.snapshot)} is dated"
         is_in_future = now is not None and last.snapshot.time > now
@@ -235,7 +243,8 @@ class _Completeness(NamedTuple):
 def _most_complete(listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
     """Return the backups that cover as much of the wanted data as the best backup of their cluster does.
 
-    Best is a backup with everything that is wanted and still being backed up; next is a backup with the
+    ``latest`` chooses among these, so that a newer partial backup does not hide a full one. Best is a backup
+    with all wanted data, except for data that the cluster has stopped backing up. Next is a backup with the
     databases that were asked for by name. Clusters that share a name are ranked separately.
     """
     usable: dict[str, list[SnapshotEntry]] = defaultdict(list)
@@ -264,7 +273,11 @@ def _warn_if_partial(
     warn: Callable[[Event], None],
     now: datetime | None,
 ) -> None:
-    """Warn if the newest backup of the cluster leaves out something that is wanted."""
+    """Warn if the newest backup of the cluster leaves out something that is wanted.
+
+    `taken` is the backup that ``latest`` has chosen. The warning says that this is an older one, or else
+    names the last backup that leaves out nothing.
+    """
     own = [entry for entry in listed if entry.snapshot.tags.identity == taken.tags.identity]
     last = newest_proven(own, *wanted)
     newest = last.snapshot if last else taken
@@ -327,9 +340,11 @@ def _fill_in_selections(
     wanted: Sequence[SnapshotFilter],
     selections: SelectionReaders,
 ) -> Iterator[SnapshotEntry]:
-    """Yield the `listed` entries, and fill in the selections that old backups have only in their manifests.
+    """Yield the `listed` entries, adding to old backups the selection tag, which says what data they hold.
 
-    Each manifest costs a read, so the entries after the first usable match are yielded unchanged.
+    Without the tag, `wanted` cannot tell whether a backup has the right data. It is derived from the
+    manifest, which costs a read. So this stops at the first undamaged backup that still matches with its tag,
+    and the rest are yielded unchanged.
     """
     is_searching = True
     for entry in listed:
@@ -344,9 +359,10 @@ def _fill_in_selections(
 def with_selection(
     repository: Repository, entry: SnapshotEntry, selections: SelectionReaders
 ) -> SnapshotEntry:
-    """Return the entry with its selection tag, which is derived from the manifest if the backup has none.
+    """Return the entry with the selection tag, which says what data the backup holds.
 
-    The entry is returned unchanged if `selections` has no reader for its format, or its manifest is damaged.
+    Old backups lack the tag, so the reader for their format in `selections` derives it from the manifest. The
+    entry is returned unchanged if there is no such reader, or the manifest cannot be read.
     """
     snapshot = entry.snapshot
     read_selection = selections.get(snapshot.tags.format)
@@ -360,9 +376,7 @@ def with_selection(
 
 
 def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
-    """Return the snapshot whose id begins with `reference`. Raise InvalidInput unless there is exactly
-    one.
-    """
+    """Return the only snapshot whose id begins with `reference`, or raise InvalidInput."""
     if len(reference) < _SHORTEST_ID or not all(digit in "0123456789abcdef" for digit in reference):
         raise InvalidInput(f"{reference!r} is not a snapshot id", code="snapshot.invalid")
     matching = [entry for entry in listed if entry.snapshot.id.startswith(reference)]

@@ -64,11 +64,11 @@ def newest_with_required(
     now: datetime | None,
     warn: Callable[[Event], None],
 ) -> SnapshotEntry:
-    """Return the newest backup in `history` that has the database or table that `wanted` requires.
+    """Return the newest backup that still has the database or table that `wanted` requires.
 
-    Each manifest costs a read, so only a sample of the backups is probed, and the range before the first
-    hit is bisected. If no backup has the data, the newest is returned: the engine refuses it, and names what
-    it contains.
+    This finds data that was dropped before the last backup. `history` is newest first. Each manifest costs a
+    read, so only a sample of the backups is probed, and the range before the first hit is bisected. If no
+    backup has the data, the newest is returned: the engine refuses it, and names what it contains.
     """
 
     @functools.cache

@@ -30,7 +30,11 @@ EXTRACT_REASON = "extract"
 def dump_filter(
     layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
 ) -> SnapshotFilter:
-    """Return the filter for the cluster's backups or, with `instance`, for that member's diverged dumps."""
+    """Return the filter for the cluster's backups, or for the diverged dumps of member `instance`.
+
+    A diverged dump is what a repair has saved of a member before overwriting it. `selected` are the databases
+    and rows that ``latest`` should hold.
+    """
     kind = SnapshotType.BACKUP if instance is None else SnapshotType.DIVERGED
     return SnapshotFilter(
         engine=cluster.engine,
@@ -49,8 +53,9 @@ def dump_and_capture_filters(
 ) -> tuple[SnapshotFilter, ...]:
     """Return the filters for the data of the cluster or of member `instance`, in order of preference.
 
-    If the engine can turn captured files into a dump, a member has three filters. Its captures come before
-    its plain dump, which may be older.
+    Usually there is one, for dumps. A member has three if the engine can turn its captured files into a dump:
+    a dump that was already made from the files, the files themselves, and last the dump of the running
+    member, which may lack its last commits.
     """
     dumped = dump_filter(layout, cluster, instance, selected)
     can_extract = engine.supports(Capability.EXTRACT)
@@ -79,9 +84,10 @@ def choose_dump(
 ) -> SnapshotEntry:
     """Return the snapshot that `reference` means: a dump, or a capture that can be turned into a dump.
 
-    `reference`, `chosen` and `tell` are as in `find_snapshot`. `databases` and `table` are what was asked for
-    by name. `needs_last_commits` overrules `EngineInfo.prefers_dump`, because a member can commit between its
-    dump and its capture.
+    `reference` is an id or ``latest``. `instance` asks for what a repair has saved of that member, instead of
+    the cluster's backups. `databases` and `table` are what was asked for by name. `chosen` replaces the rule
+    that the newest candidate is taken, and `tell` receives warnings. With `needs_last_commits`, a capture
+    wins even if the engine prefers dumps, because a member can commit between its dump and its capture.
 
     Raises InvalidInput if the newest data of a member is a capture that the engine cannot turn into a dump.
     """
@@ -105,6 +111,7 @@ def choose_dump(
     )
     if files is None or instance is None or includes_captures:
         return find_among(*wanted)
+    # The engine cannot use captures. They are searched anyway, so that no older dump is silently taken.
     entry = find_among(*wanted, dump_filter(files, cluster, instance))
     if not is_capture(engine, entry):
         return entry

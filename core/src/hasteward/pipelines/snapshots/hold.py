@@ -37,6 +37,9 @@ def snapshot_hold(
 
         @cache
         def begin() -> Callable[[], bool]:
+            """Ask the repository for the hold, once. The returned function waits for it and says if it
+            worked.
+            """
             return stack.enter_context(hold_if_supported(repository, snapshot.id))
 
         if early:
@@ -44,6 +47,7 @@ def snapshot_hold(
 
         @cache
         def take() -> None:
+            """Wait for the hold. Going on without it is fine, unless the snapshot is already gone."""
             is_held = begin()
             if not is_held() and all(listed.id != snapshot.id for listed in repository.snapshots()):
                 raise Refused(

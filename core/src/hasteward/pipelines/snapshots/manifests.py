@@ -77,7 +77,10 @@ def _manifest_parser() -> TypeAdapter[Manifest]:
 
 
 def manifest_of(repository: Repository, entry: SnapshotEntry) -> Manifest:
-    """Return the manifest of a proven snapshot. Raise Unproven if it does not match, also in size."""
+    """Return the manifest of a proven snapshot.
+
+    Raises Unproven if the manifest is not this snapshot's, or records another size than the snapshot has.
+    """
     manifest = read_manifest(repository, entry)
     snapshot = entry.snapshot
     if snapshot.size is not None and manifest.size != snapshot.size:
@@ -98,7 +101,7 @@ def read_manifest(repository: Repository, entry: SnapshotEntry) -> Manifest:
 
 
 def require_proven(entry: SnapshotEntry) -> None:
-    """Raise Refused if the snapshot has no manifest."""
+    """Raise Refused if the snapshot has no manifest, which is the proof that its backup was complete."""
     snapshot = entry.snapshot
     if not entry.proven:
         raise Refused(

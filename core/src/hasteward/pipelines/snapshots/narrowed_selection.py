@@ -19,10 +19,11 @@ _LASTING = timedelta(days=8)
 
 
 def no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> set[str]:
-    """Return the data that the cluster's backups have stopped including for good.
+    """Return the wanted data that the cluster's backups (newest first) have stopped including for good.
 
-    The names are those of `SnapshotFilter.misses`. A backup that lacks only this data can still be
-    ``latest``. A database or table that was asked for by name is never in the result.
+    A backup that lacks only this data can still be ``latest``, which would otherwise stay at the last full
+    backup forever. The items are descriptions from `SnapshotFilter.misses`. A database or table that was
+    asked for by name is never in the result.
     """
     candidates = [
         entry
@@ -31,6 +32,7 @@ def no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) ->
     ]
     given_up: set[str] = set()
     while True:  # the selection may have been narrowed several times
+        # If a narrower series has replaced the last complete backup, what that series lacks is given up.
         complete = [entry for entry in candidates if given_up.issuperset(wanted.misses(entry.snapshot))]
         successor = _successor(complete[0], candidates) if complete else None
         if successor is None:

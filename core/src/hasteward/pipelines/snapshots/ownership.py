@@ -128,7 +128,11 @@ class SnapshotOwner:
         context.reporter.emit(Warned(code, text))
 
     def require_identity(self, taken: Snapshot) -> None:
-        """Refuse a snapshot that may be of another cluster, because this one could not be identified."""
+        """Raise Refused if this cluster could not be identified, so that `taken` may be another cluster's.
+
+        The snapshot passes with ``--force``, if the identifiers that could be read link it to this cluster,
+        or if it has none to compare.
+        """
         known = (
             self._compare_identity(taken) in {IdentityMatch.SAME, IdentityMatch.CHANGED}
             or not taken.identifiers
@@ -175,7 +179,7 @@ class SnapshotOwner:
         return f"{there} there, {here} here"
 
     def _report_newer(self, context: EngineContext, chosen: Latest, entry: SnapshotEntry) -> None:
-        """Warn if there is a newer snapshot with the same name that is not used."""
+        """Warn if a snapshot newer than the chosen `entry` was passed over, as not clearly this cluster's."""
         newer = chosen.newest.snapshot
         if chosen.newest.position <= entry.position:
             return

@@ -77,7 +77,8 @@ class _CheckedSection(Iterator[memoryview]):
     def fed(self) -> Iterator[memoryview]:
         """Yield the bytes that a restore loads: the section without its closing bytes.
 
-        The digest is not checked here.
+        The closing bytes are only for those who read the dump as a file, and are skipped. The digest is not
+        checked here: the receiver must compare what arrives with `Section.fed_digest`.
         """
         yield from self._cursor.take(self._section.length - self._section.closing)
         for _ in self._cursor.take(self._section.closing):
@@ -85,11 +86,7 @@ class _CheckedSection(Iterator[memoryview]):
 
 
 class StoredSections:
-    """A proven snapshot as a `RestoreSource`.
-
-    The manifest is read on first use. `begun` is a stream of the data that was opened in advance; the first
-    `read` uses it.
-    """
+    """A proven snapshot as a `RestoreSource`."""
 
     def __init__(
         self,
@@ -99,6 +96,11 @@ class StoredSections:
         manifest: Callable[[], Manifest],
         begun: Iterator[memoryview] | None = None,
     ) -> None:
+        """Prepare to read `snapshot`; nothing is read yet.
+
+        `manifest` is called on first use to load the manifest. `begun` is a stream of the snapshot's data
+        that the caller has already opened; the first `read` uses it instead of starting restic.
+        """
         self._context = context
         self._repository = repository
         self._snapshot = snapshot
@@ -155,7 +157,10 @@ class StoredTree(StoredSections):
         )
 
     def restore_path(self, path: str, into: str, *, include: Sequence[str] = ()) -> None:
-        """Write the directory `path` into `into`."""
+        """Restore the snapshot's directory `path` into the local directory `into`.
+
+        `include` are restic's patterns for the files to restore; by default, all.
+        """
         stall = self._context.tuning.stall_seconds
         cast("TreeRepository", self._repository).restore_tree(
             self.snapshot_id, path, into, include=include, verify=self.verify, stall_seconds=stall

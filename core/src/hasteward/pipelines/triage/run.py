@@ -32,7 +32,8 @@ def triage_after_start(
     """Triage a cluster whose servers were just started, and may not answer yet.
 
     The triage is repeated for up to a minute while it cannot tell which member has the latest data. It ends
-    early if waiting cannot help because a member's files are illegible, or if `enough` accepts the report.
+    early if `enough` says that the caller can go on with the report, or if waiting cannot help because a
+    member's files do not show how recent its data is (`illegible`).
     """
     deadline = context.clock.monotonic() + _STARTING_SECONDS
     report = triage_once(engine, context, cluster)

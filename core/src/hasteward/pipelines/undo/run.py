@@ -62,6 +62,7 @@ def undo(
 
     With `force`, the fences of a repair are lifted whatever they protect.
     """
+    # `put_back` is the hook that undoes a restore.
     if not engine.supports("put_back"):
         return undo_repair(engine, context, cluster, run, force=force)
     spec = engine.require(Capability.RESTORE)
@@ -75,6 +76,7 @@ def undo(
     def confirm(plan: Plan) -> bool:
         nonlocal has_plan
         has_plan = True
+        # The cluster is only part of its server, and the engine does not check whose restore it undoes.
         if not (engine.info.shares or context.share.is_whole):
             _require_selected(engine, context, cluster, plan)
         return context.approve(plan)
@@ -97,9 +99,10 @@ def undo(
 
 
 def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRef, plan: Plan) -> None:
-    """Refuse to undo another cluster's restore with an engine that knows nothing of shared servers.
+    """Raise Refused if the undo would change a database of another cluster on the same server.
 
-    The plan's title names the run, and the run's kept data tells which databases it has replaced.
+    This is for engines that do not check that themselves. The run to undo is recognised by its id in the
+    plan's title, and its kept data tells which databases it has replaced.
     """
     listed = engine.hooks.kept(context=context, cluster=cluster) if engine.supports("kept") else ()
     for data in listed:

@@ -92,7 +92,11 @@ def verify(
 
 
 def _newer_unverified(listed: Sequence[SnapshotEntry], taken: SnapshotEntry) -> list[Snapshot]:
-    """Return the newest backup of each other selection, if it is newer than `taken` and has no verdict."""
+    """Return the newest backup of each other selection, if it is newer than `taken` and has no verdict.
+
+    A selection is the set of data that a backup holds. ``verify`` tests only `taken`, and warns that these
+    backups stay untested. `listed` is newest first.
+    """
     own = taken.snapshot
     same_path = SnapshotFilter(own.tags.engine, type=own.tags.type, path=own.path)
     newer = list(takewhile(lambda entry: entry.snapshot.id != own.id, listed))

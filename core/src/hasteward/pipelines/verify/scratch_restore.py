@@ -124,7 +124,10 @@ class RestoreTestRun:
             return self._differs(problems)
 
     def _as_untried(self, error: HastewardError) -> HastewardError:
-        """Return `error` as `Untried`, or unchanged if it is about the request or the repository."""
+        """Wrap `error` in `Untried`, which says that the test could not run, not that the backup is bad.
+
+        An interruption, or an error about the request or the repository, is returned unchanged.
+        """
         if error.exit_code in _UNWRAPPED_EXIT_CODES:
             return error
         untried = Untried(
@@ -178,6 +181,7 @@ class RestoreTestRun:
         context.reporter.emit(PhaseStarted("verify", "reading it back, and comparing"))
         restored = _InventorySink(context, server.inventory(), self.manifest.size)
         proof = server.dump(restored)
+        # No proof means that the data has loaded, but cannot be read back without a key (it is sealed).
         verdict = VerdictResult.SEALED if proof is None else VerdictResult.VERIFIED
         problems = _differences(server, stored, restored.inventory) if restored.position else ()
         result = VerdictResult.DIFFERS if problems else verdict
@@ -201,7 +205,10 @@ def _differences(server: ScratchServer, stored: Inventory, restored: Inventory) 
 def _record_sections(
     chunks: Iterator[memoryview], sections: Sequence[Section], inventory: Inventory
 ) -> Iterator[memoryview]:
-    """Yield the chunks of a stored dump unchanged, and record them in `inventory`, section by section."""
+    """Yield the chunks of a stored dump unchanged, and record them in `inventory`, section by section.
+
+    This way one read of the repository serves both the restore and the later comparison.
+    """
     upcoming = iter(sections)
     left_in_section = 0
     for chunk in chunks:
@@ -221,9 +228,10 @@ def _record_sections(
 
 
 class _InventorySink:
-    """The sink of the second dump; only its inventory is kept."""
+    """Receives the dump of the scratch server, and keeps only its inventory for the comparison."""
 
     def __init__(self, context: EngineContext, inventory: Inventory, expected_size: int) -> None:
+        """Pass the dump on to `inventory`. `expected_size` is the total that the progress display shows."""
         self._context = context
         self._expected_size = expected_size
         self._reported_position = 0

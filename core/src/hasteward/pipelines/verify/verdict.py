@@ -38,6 +38,7 @@ class VerdictWriter:
     def __init__(
         self, context: EngineContext, repository: Repository, entry: SnapshotEntry, stack: ExitStack
     ) -> None:
+        """Prepare a verdict on `entry`. `stack` keeps restic's stream open from `begin` until `commit`."""
         self._context = context
         self._repository = repository
         self._entry = entry
@@ -45,7 +46,11 @@ class VerdictWriter:
         self._stream: SaveStream | None = None
 
     def begin(self, result: VerifyResult) -> VerifyResult:
-        """Start the snapshot that stores `result`, and return `result`. It exists only after `commit`."""
+        """Start to write `result` as a small verdict snapshot, and return `result` unchanged.
+
+        The snapshot exists only after `commit`; restic can open the repository in the meantime. It has the
+        tags of the tested backup, except for those that describe how that backup was made.
+        """
         context = self._context
         snapshot = self._entry.snapshot
         tags = replace(

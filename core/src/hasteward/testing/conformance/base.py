@@ -115,7 +115,8 @@ def failed_calls(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
 def lost_streams(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
     """Yield one attempt of `act` for each of its execs, each kind of stream loss, and each position.
 
-    A first run without a fault counts the execs. With `stride` N, only every Nth combination is tried.
+    Every attempt gets a new world from `make`. A first run without a fault counts the execs. With `stride` N,
+    only every Nth combination is tried.
     """
     world = make()
     setup_execs = world.streams.execs
@@ -132,7 +133,10 @@ def lost_streams(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
 
 
 def kills(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
-    """Yield one attempt of `act` for each call that it makes, with our process killed before that call."""
+    """Yield one attempt of `act` for each call that it makes, with our process killed before that call.
+
+    Every attempt gets a new world from `make`. With `stride` N, only every Nth call is tried.
+    """
     for nth in itertools.count(1, stride):
         world = make()
         world.on_call = fault = KillNth(nth)
@@ -143,7 +147,10 @@ def kills(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
 
 
 def everything(make: Make, act: Act, stride: int = 1) -> Iterator[Attempt]:
-    """Yield the attempts of `act` with every failed call, every lost stream and every kill."""
+    """Yield the attempts of `act` with every failed call, every lost stream and every kill.
+
+    Every attempt gets a new world from `make`. With `stride` N, only every Nth fault is tried.
+    """
     yield from failed_calls(make, act, stride)
     yield from lost_streams(make, act, stride)
     yield from kills(make, act, stride)

@@ -153,8 +153,9 @@ def _lasting_writes(writes: list[str]) -> list[str]:
 
 
 def _next_request(engine: Engine, world: World, request: RepairRequest) -> RepairRequest:
-    """Return what the user would run next: `request` again, but without member and force if all is
-    healthy.
+    """Return the repair that the user would run after a failed attempt: `request` again.
+
+    If the cluster is already healthy, member and force are dropped, as they would overwrite the member again.
     """
     return replace(request, instance=None, force=False) if _is_repaired(engine, world) else request
 

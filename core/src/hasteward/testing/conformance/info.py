@@ -66,6 +66,7 @@ class InfoConformance(Conformance):
         """A capability that is declared as unsupported has a reason, and no hook lacks its `hookimpl`."""
         engine = self.addressed()
         declared = self.engine.info().capabilities
+        # the hooks that the engine's class defines, but without the decorator `hookimpl`
         unmarked = []
         for hook in set(Capability) - OCCASIONAL - set(declared):
             method = getattr(type(self.engine), hook, None)

@@ -119,6 +119,7 @@ def _unfounded_claims(attempt: Attempt, full: TriageReport) -> list[str]:
     ]
     if report.authority not in {Authority.UNDETERMINABLE, full.authority}:
         claims.append(str(report.authority))
+    # "Illegible" is only for files that were read but not understood.
     if report.illegible and (report.illegible, _members_lacking_evidence(report)) != (
         full.illegible,
         _members_lacking_evidence(full),

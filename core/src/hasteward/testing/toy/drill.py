@@ -57,7 +57,9 @@ class ToyScratch:
         return RestoreOutcome(("box",))
 
     def dump(self, sink: DumpSink) -> DumpProof | None:
-        """Dump the scratch server into `sink`, like any other server. Returns None if it is sealed."""
+        """Dump the scratch server into `sink`. Return None if it is `sealed`, which simulates a missing
+        key.
+        """
         return None if self.sealed else self.write(self.context, sink, self.place)
 
     def inventory(self) -> Inventory:

@@ -99,6 +99,11 @@ class ToyEngine(EngineSpec):
     def __init__(
         self, lacks: Collection[Capability] = (), *, keeps_old: bool = False, sealed: bool = False
     ) -> None:
+        """Create an engine without the capabilities in `lacks`.
+
+        `keeps_old` gives repairs a step that is postponed until all members are healthy. `sealed` makes
+        restore tests unable to read the data back.
+        """
         self.lacks = frozenset(lacks)
         self.keeps_old = keeps_old
         self.sealed = sealed
@@ -338,7 +343,7 @@ class ToyEngine(EngineSpec):
     def recover(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> PlannedRecovery:
-        """Plan a point-in-time recovery, whose server has the rows that `log` has for the target."""
+        """Plan a point-in-time recovery. Its server simply gets the rows that `log` lists for that moment."""
         server = replayed(context, self.log, options.target)
         restores = read_restores(context, _place(context, cluster))
         gives_up = self.gives_up if options.restore and not options.restore.only_adds else ()
@@ -349,7 +354,10 @@ class ToyEngine(EngineSpec):
     def changes(
         self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
     ) -> tuple[LoggedChange, ...]:
-        """List the commits in `log` from `since` on. Each rewrites all rows, so `rows` filters none out."""
+        """List the commits in `log` from `since` on.
+
+        `rows`, the least number of changed rows to report, is ignored: each commit rewrites all rows.
+        """
         commits = enumerate(sorted(self.log), 1)
         return tuple(
             LoggedChange(str(number), time, "UPDATE", DATABASE) for number, time in commits if time >= since

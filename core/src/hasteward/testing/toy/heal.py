@@ -115,7 +115,7 @@ class Capture(_Step):
     order: HealRequest
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Save the files as a snapshot."""
+        """Save the stopped member's files as a diverged snapshot, before a later step overwrites them."""
 
         def produce(sink: DumpSink) -> DumpProof:
             writer = SectionWriter(context, sink, Algorithm.SHA256)

@@ -38,6 +38,7 @@ class ToyWorld(World):
     def __init__(
         self, state: str = "healthy", *, rows: bytes = ROWS, engine: EngineSpec | None = None
     ) -> None:
+        """Create three members that store `rows`, and put the last into `state`, one of `STATES`."""
         self.rows = rows
         self.servers = ToyServers({}, fenced=lambda: self.fences.split(","))
         self.toy = engine or ToyEngine()
