@@ -25,6 +25,7 @@ class Catalog:
     """
 
     def __init__(self, plugins: Callable[[], Plugins] = built_in) -> None:
+        """Create the catalog. `plugins` loads all plugins; that is slow, so it is called only if needed."""
         self.plugins = functools.cache(plugins)
         #: imports a command; None if it does not exist, or is a function that parses its arguments itself
         self.find = functools.cache(self._import)
@@ -51,7 +52,7 @@ class Catalog:
         return ""
 
     def is_observed(self, words: list[str]) -> bool:
-        """Return whether observers are notified when this command line runs."""
+        """Return whether observers, such as notifications and run records, follow this command line."""
         spec = self.spec(self.named_by(words))
         if spec is None:
             return False
@@ -80,7 +81,8 @@ class Catalog:
     def _import(self, name: str) -> Command | None:
         """Import a command, and merge in the modes that other plugins declare under the same name.
 
-        Returns None if the command does not exist, or is a function that parses its arguments itself.
+        A mode is a flag that runs another plugin's command, as in ``serve --local``. Returns None if the
+        command does not exist, or is a function that parses its arguments itself.
         """
         spec = self.spec(name)
         if spec is None:
@@ -120,6 +122,7 @@ class Catalog:
                     code="plugin.command",
                 )
         settings = (*map(setting_of, command.options), *command.settings)
+        # A command with two forms sets `observed` for each form itself.
         observed = command.observed if command.plain else spec.observed
         return replace(command, settings=settings, help=spec.help, observed=observed, engine=engine)
 
@@ -128,6 +131,7 @@ class Catalog:
         return next((name for name, engine in self.plugins().engines.items() if spec in engine.commands), "")
 
     def __getitem__(self, name: str) -> Command:
+        """Import the command `name`. Raise an error if it is unknown, or its plugin is switched off."""
         command = self.find(name)
         if command is None:
             self.plugins().require_command(name)
@@ -167,7 +171,10 @@ class Catalog:
         return list(by_name.values())
 
     def file_settings(self) -> list[Setting]:
-        """Return the settings that a configuration file may contain, even for disabled built-in plugins."""
+        """Return the settings that a configuration file may contain, even for disabled built-in plugins.
+
+        Otherwise switching a plugin off would make its keys in the file an error.
+        """
         dormant = self.plugins().dormant()
         settings = self.every_setting()
         for plugin in dormant.loaded:

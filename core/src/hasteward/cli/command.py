@@ -149,7 +149,10 @@ class Command:
         return self.about_cluster and not (self.backups_only or self.every_setting)
 
     def form_with(self, words: Collection[str]) -> Command:
-        """Return the form of the command, plain or full, that a command line with these words runs."""
+        """Return the variant of the command that a command line with these `words` runs.
+
+        Some commands have a simpler form unless a certain flag is given, as ``diff`` without ``--rows``.
+        """
         if self.plain and self.plain.unless.flag not in words:
             return self.plain.command
         return self

@@ -18,6 +18,7 @@ class CommandCredentials(Mapping[str, str]):
     """
 
     def __init__(self, argv: Sequence[str], place: str, environment: Mapping[str, str]) -> None:
+        """Store the command, which runs on first use. `place` names its flag or file for errors."""
         self._argv = argv
         self._place = place
         self._environment = environment

@@ -67,7 +67,7 @@ class Description:
         return tuple(words)
 
     def work(self, run: Execution) -> Work:
-        """Let the command make its request."""
+        """Build the command's request from `values`, as if they were flags. Nothing is carried out yet."""
         catalog = Catalog(lambda: run.plugins)
         inputs = Inputs(
             self._settings(catalog), run, self.arguments, time_zone=self.time_zone, options=self.options

@@ -29,7 +29,7 @@ _ASSIGNED_SECRET = re.compile(r"(?i)(?:pass|pwd|secret|token|key)\w*=|sshpass|:/
 def refusal(asked: object) -> DependencyError:
     """Return the error for an unsupported platform, with the equivalent ``docker run`` command as its hint.
 
-    There is no such command for arguments that only a plugin can parse.
+    `asked` is the parsed command line. If a plugin parses its arguments itself, no command can be suggested.
     """
     return DependencyError(
         f"hasteward runs on Linux only, and this is {sys.platform}",
@@ -42,6 +42,7 @@ class _DockerRun:
     """The words of ``docker run``. Paths are mounted, and secrets are passed by the name of a variable."""
 
     def __init__(self, asked: Invocation) -> None:
+        """Translate the command line `asked` into Docker's options and hasteward's arguments."""
         # Backups are named after the host. The volume is the home, so that passwords and state are kept.
         self._options = [f"--hostname={platform.node()}", "--network=host", "--volume=hasteward:/tmp"]
         if hasattr(os, "getuid"):
@@ -84,7 +85,10 @@ class _DockerRun:
             )
 
     def _mount(self, path: Path, *, file: bool = False) -> str:
-        """Add a volume for `path`, and return the path inside the container."""
+        """Add a volume for `path`, and return the path inside the container.
+
+        `file` says that the path is a file, which need not exist yet.
+        """
         path = path.expanduser().resolve()
         # Docker would make a directory of a file that is still to be written
         source = path.parent if file and not path.exists() else path
@@ -107,6 +111,7 @@ class _DockerRun:
 
 
 def _may_hold_secret(given: Resolved) -> bool:
+    """Return whether a setting's value may contain a secret, and so must not be printed in a command."""
     setting = given.setting
     if setting.secret or setting.kind is Kind.COMMAND:
         return True
@@ -127,6 +132,7 @@ def _local_paths(given: Resolved, settings: Settings) -> list[Path]:
         return [path] if path else []
     if setting.name == "kubeconfig":
         return [Path(name) for name in text.split(os.pathsep) if name]
+    # With an empty --via, the database is on this machine, and so are the paths in an engine's options.
     is_local = "via" in settings and settings.resolved("via").value == ""
     if setting.is_path or setting.name in _OWN_PATHS or (is_local and setting.metavar in {"FILE", "DIR"}):
         return list(map(Path, settings.items(setting.name) or [text]))

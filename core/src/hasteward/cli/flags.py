@@ -29,7 +29,8 @@ def shown_flags(given: Resolved) -> list[str]:
 def suggested_flags(given: Resolved, settings: Settings) -> list[str]:
     """Return the flags for a suggested command, with passwords masked.
 
-    A masked ``--via`` could not be pasted, so it is left out if the cluster's table provides it anyway.
+    A ``--via`` with a masked password could not be pasted. So it is left out if the command will find it in
+    the cluster's table of the configuration file anyway.
     """
     is_masked_via = given.setting.name == "via" and given.shown != given.value
     if is_masked_via and _is_found_by_name(given.table, settings):
@@ -38,9 +39,10 @@ def suggested_flags(given: Resolved, settings: Settings) -> list[str]:
 
 
 def _is_found_by_name(table: str, settings: Settings) -> bool:
-    """Return whether the cluster's real name selects this table and no other.
+    """Return whether ``[clusters.TABLE]`` is named after its cluster, and is that name's only table.
 
-    Otherwise a suggested command without ``--via`` could miss the table and reach another server.
+    A suggested command names the cluster, and not the table of the configuration file. If the two do not
+    match, such a command without ``--via`` could reach another server.
     """
     clusters = tables(settings.file, "clusters")
     namesakes = [name for name, other in clusters.items() if other.values.get("cluster", name) == table]

@@ -133,6 +133,7 @@ class Inputs:
             return False
         engine = self.execution.plugins.engines.get(str(values.get("engine")))
         is_repository_in_kubernetes = str(values.get("backups_path")).startswith("kubernetes:")
+        # An engine that does not support --via works only in Kubernetes.
         return (engine is None or engine.info.via) and not is_repository_in_kubernetes
 
     def warn_of_unread_file(self) -> None:
@@ -145,7 +146,10 @@ class Inputs:
 
     @property
     def via(self) -> HostRef | None:
-        """The host that ``--via`` leads to; None when the run goes through Kubernetes."""
+        """The host that ``--via`` leads to; None when the run goes through Kubernetes.
+
+        Without ``--via``, it is this machine if the engine's options say that the cluster is reached locally.
+        """
         if "via" not in self.settings:
             return None
         prefix = self.settings.resolved("via").value
@@ -212,7 +216,7 @@ class Inputs:
         )
 
     def selected_cluster(self) -> ClusterRequest:
-        """Build the cluster's request with its databases, to spare other clusters on the same server.
+        """Build the cluster's request with its own databases, so that others on its server are left alone.
 
         ``--exclude-database`` adds to the configured exclusions, and ``--database`` alone cancels them.
         """
@@ -225,7 +229,7 @@ class Inputs:
         return replace(self.cluster(), selection=Selection(databases, excluded))
 
     def configured_selection(self) -> Selection:
-        """Return the databases that the cluster's table selects, whatever the flags of this run ask for."""
+        """Return the databases that the configuration file selects for the cluster, ignoring any flags."""
         return Selection(self._configured("database"), self._configured("exclude_database"))
 
     def _configured(self, name: str) -> tuple[str, ...]:
@@ -235,7 +239,10 @@ class Inputs:
         return value if isinstance(value, tuple) else ()
 
     def _own_paths(self) -> tuple[str, ...]:
-        """Return the configuration file and the paths in all settings, including unused tables."""
+        """Return the paths that hasteward itself needs, which a restore of files must not replace.
+
+        These are the configuration file and the paths in all settings, even in tables that this run ignores.
+        """
         file = self.settings.file
         resolved = (*self.settings.all(), *self.settings.of_repository.all())
         given = ((item.setting.name, item.value) for item in resolved)
@@ -243,7 +250,10 @@ class Inputs:
         return (str(file.path or ""), *paths_in_settings(settings))
 
     def _refuse_ignored(self, info: EngineInfo) -> None:
-        """Refuse a flag that this engine ignores. In the environment or file it may be for another engine."""
+        """Raise InvalidInput if a flag or a table sets something that the engine would ignore.
+
+        A value from the environment or the top of the file is allowed, because it may be for another engine.
+        """
         for given in self.settings.all():
             if given.setting.name in info.ignores and given.origin.is_particular:
                 raise InvalidInput(
@@ -253,7 +263,10 @@ class Inputs:
                 )
 
     def flags(self, *also: str) -> tuple[str, ...]:
-        """Return the flags of this run that lead to the cluster, and the flags of the settings in `also`."""
+        """Return the flags that a suggested command needs to reach the same cluster, without secrets.
+
+        `also` names further settings to repeat.
+        """
         return self._flags(also, for_any_command=False)
 
     def _flags(self, also: tuple[str, ...], *, for_any_command: bool) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ class Entry:
 
 
 def load_verb(command: str) -> Command:
-    """Import one of our own commands."""
+    """Import a built-in command. This is kept for users of earlier releases; `Catalog` replaces it."""
     return _CATALOG[command]
 
 

@@ -50,7 +50,11 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
 
 
 def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> int:
-    """Parse the arguments and run the command. Core dumps are disabled only if we own the process."""
+    """Parse the arguments, run the command, and return its exit status.
+
+    `owns_process` is False if another program or a test has called `main`. Otherwise core dumps are disabled,
+    because they would contain secrets.
+    """
     from hasteward.cli.parsing import parser
     from hasteward.cli.render.write_errors import converting_write_errors
     from hasteward.cli.shared import SHARED
@@ -66,11 +70,13 @@ def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> i
     except parser.UsageProblem as error:
         raise _bad_usage(error, plugins) from error
     if isinstance(invocation, int):
+        # The parser has already answered, as for --help.
         return invocation
     _require_linux(invocation)
     gc.freeze()  # the modules stay, so no collection needs to look at them
     gc.enable()
     if isinstance(invocation, parser.Contributed):
+        # This command of a plugin parses its arguments itself.
         return int(invocation.function(list(invocation.arguments)) or 0)
     if owns_process and sys.platform == "linux":
         from hasteward.adapters.system import leave_no_core_dump
@@ -89,6 +95,7 @@ def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> i
 
 
 def _report_error(error: Exception, arguments: Sequence[str]) -> int:
+    """Print an error that no run has reported, and return the exit status."""
     from hasteward.cli.run import report_early_error  # slow to import, and --help does without it
 
     return report_early_error(error, arguments)
@@ -110,7 +117,7 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     context = getattr(error, "ctx", None)
     path = getattr(context, "command_path", "hasteward")
     message = str(getattr(error, "format_message", error.__str__)())
-    # the error about a missing value names its option too
+    # Only the error for an unknown option has `possibilities`. That for a missing value names its option too.
     option = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
     if option:
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message

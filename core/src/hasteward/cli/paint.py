@@ -12,6 +12,7 @@ class Paint:
     on: bool = False
 
     def _wrap(self, code: str, text: str) -> str:
+        """Put the text in the ANSI style `code`, if colours are on."""
         return f"\x1b[{code}m{text}\x1b[0m" if self.on and text else text
 
     def bold(self, text: str) -> str:

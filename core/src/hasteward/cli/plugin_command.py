@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 
 def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
-    """Wrap a plugin's function as a command on one cluster. Calling `function` imports that function."""
+    """Wrap a plugin's function, which takes a `CommandContext`, as a command on one cluster.
+
+    `function` imports and returns the plugin's function. It is called only when the command runs.
+    """
 
     def work(inputs: Inputs) -> Work:
         from hasteward.app.plugin_command import ContributedRequest

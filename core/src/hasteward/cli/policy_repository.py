@@ -80,14 +80,16 @@ def find_policy(inputs: Inputs) -> PolicyRepositories | None:
 
 
 def _lacks_repository(settings: Settings) -> bool:
+    """Return whether no repository is configured: no ``--backups-path``, and no table in the file."""
     is_unset = settings.resolved("backups_path").origin is Origin.DEFAULT
     return is_unset and not tables(settings.file, "repositories")
 
 
 def with_assumed_flags(settings: Settings, flags: dict[str, str]) -> Settings:
-    """Return the settings with `flags` added as if they were typed.
+    """Return the settings with the values from a cluster's policy, `flags`, added as if they were typed.
 
-    `of_repository` is reset, because the repository is declared in the same Kubernetes as the cluster.
+    Separate settings for the repository (`of_repository`) are dropped, because a policy's repository is
+    declared in the same Kubernetes as the cluster.
     """
     assumed = [
         replace(settings.resolved(name), value=value, origin=Origin.FLAG, place=FROM_POLICY)
@@ -97,6 +99,7 @@ def with_assumed_flags(settings: Settings, flags: dict[str, str]) -> Settings:
 
 
 def _policy_of_cluster(inputs: Inputs) -> PolicyRepositories | None:
+    """Return the repositories of the policy of the cluster that ``--cluster`` names, or None."""
     settings = inputs.settings
     everywhere = "all_namespaces" in settings and settings.flag("all_namespaces")
     namespace = "" if everywhere else inputs.namespace

@@ -56,6 +56,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
 
     @_explaining(command)
     def prepare() -> None:
+        """Complete and check the settings before the command runs."""
         if switched_off():
             session.execution.plugins.require_known()
         if report := settings.text("report"):
@@ -68,6 +69,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
 
     @_explaining(command)
     def act() -> tuple[Any, ExitCode]:
+        """Run the command. Its answer is also kept in `answers`, to be printed after the run has ended."""
         answers.append(_execute(command))
         return answers[0].data, answers[0].exit_code
 
@@ -84,7 +86,10 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
 
 
 def typed_settings(asked: Invocation, environ: Mapping[str, str]) -> Settings:
-    """Resolve the settings from the flags, the environment and the top of the file, without tables."""
+    """Resolve the settings from the flags, the environment and the top level of the configuration file.
+
+    Tables such as ``[clusters.NAME]`` are applied later, once the cluster and the repository are known.
+    """
     if asked.verb.without_file:
         return resolve_job(asked.settings, {}, environ, ConfigFile(), asked.engines, asked.given)
     return resolve(asked.settings, asked.given, environ, asked.known, asked.engines)
@@ -104,7 +109,11 @@ def _explaining(command: TypedCommand) -> Iterator[None]:
 
 
 def _complete_settings(command: TypedCommand) -> None:
-    """Fill in the settings that were not typed: from Kubernetes, the snapshot id and the named tables."""
+    """Fill in the cluster, namespace, repository and options that the user has not typed.
+
+    They come from Kubernetes, the tags of a named snapshot, and the tables of the configuration file.
+    `console.complete` adds this run's flags to suggested commands; it is set early too, for errors from here.
+    """
     session = command.session
     console = session.console
     console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
@@ -197,7 +206,7 @@ def _print_failure(
     again = again_with("--yes") if error.code == "gate.yes" else ""
     if again:
         error.hint = f"{error.hint}: {again}"
-        # as it was typed: with --engine added, the name of a table would be taken for that of a cluster
+        # Add no flags to this suggestion: with --engine, a table's name would be taken for a cluster's.
         session.console.complete = lambda command: command
     _print_error(session.console, error)
 

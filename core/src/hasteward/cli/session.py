@@ -49,6 +49,11 @@ class Session(Inputs):
         arguments: Mapping[str, tuple[str, ...]],
         world: World | None = None,
     ) -> None:
+        """Set up the run and the console for the command named `command`.
+
+        `arguments` are its positional arguments. Tests pass a `world` of fakes. Creating the `Execution`
+        calls `_create_printer`, which sets `console` and `journal`.
+        """
         self.command = command
         #: the settings that count as flags, but were not typed
         self.assumed: set[str] = set()
@@ -84,7 +89,11 @@ class Session(Inputs):
             )
 
     def use(self, settings: Settings) -> None:
-        """Switch to these settings. Their secrets are hidden in all output, and their names stay visible."""
+        """Switch to these settings, and tell the console what to redact.
+
+        Secrets in the options of plugins are hidden in all output. Names, such as the cluster's, are marked
+        as visible, because messages need them.
+        """
         self.settings = settings
         self.execution.world = replace(self.execution.world, settings=settings)
         with suppress(AttributeError):
@@ -146,7 +155,10 @@ class Session(Inputs):
         return self.console.ask('Type "yes" to continue: ') == "yes"
 
     def _about(self) -> tuple[str, str, str]:
-        """Return engine, namespace and cluster for observers. Only a cluster gets the default namespace."""
+        """Return engine, namespace and cluster for observers.
+
+        The default namespace is filled in only if a cluster is named.
+        """
 
         def text(name: str) -> str:
             return self.settings.text(name) if name in self.settings else ""

@@ -91,13 +91,17 @@ def pasteable(settings: Settings, hint: str) -> list[str]:
 
 
 def _share_settings(settings: Settings, accepted: Sequence[Setting]) -> set[str]:
-    """Return the settings that keep a suggested undo or discard away from the server's other clusters. The
-    command does not name the cluster's table, which may have another name than the cluster.
+    """Return which of ``database`` and ``exclude_database`` a suggested undo or discard must repeat.
+
+    If clusters share a server, these keep the command away from the other clusters' databases. It cannot rely
+    on the configuration file for them, because the cluster's table may have another name than the cluster.
+    `accepted` are the settings of the suggested command.
     """
     names = set()
     for setting in SHARE:
         if setting in accepted and setting.name in settings:
             resolved = settings.resolved(setting.name)
+            # As a flag of other commands, --database selects only a part of the cluster.
             if resolved.origin is Origin.TABLE or resolved.setting is setting:
                 names.add(setting.name)
     return names

@@ -110,6 +110,7 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
 
     settings = inputs.settings
     unset = [name for name in _KEEP_NAMES if settings.resolved(name).origin in _UNSET]
+    # `after_loss` is passed separately, because a PVC's Job of release 0.2.0 would fail on that rule.
     rules = tuple(name.removeprefix("keep_") for name in unset if name != "keep_after_loss")
     if not rules:
         return None
@@ -130,7 +131,7 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
 
 
 def prune_jobs(settings: Settings) -> list[Table]:
-    """Return the tables of the prune jobs in the configuration file."""
+    """Return the configuration file's ``[jobs.NAME]`` tables that prune. The command defaults to NAME."""
     from hasteward.config.tables import tables
 
     jobs = tables(settings.file, "jobs").values()

@@ -38,10 +38,11 @@ def leftovers(snapshots: Sequence[Snapshot]) -> set[str]:
 
 
 def spent_pins(snapshots: Sequence[Snapshot], days: Callable[[Snapshot], int], now: datetime) -> set[str]:
-    """Return the ids of the pin records that are released, or that have expired and lost their backup.
+    """Return the ids of the pin records that can be removed.
 
-    The pins of a cluster without backups in `snapshots` are left alone, because it is not being pruned.
-    `days` returns how long pins last for the cluster of a backup.
+    A pin protects the last backup before a loss of data from pruning. It is spent if a person has accepted
+    the loss, or if it has expired and its backup is gone. `days` returns how long pins last for the cluster
+    of a backup. A cluster without backups in `snapshots` is not being pruned, so its pins stay.
     """
     by_cluster: dict[str, list[Snapshot]] = defaultdict(list)
     for snapshot in snapshots:
@@ -78,7 +79,7 @@ def _resolved_damage(snapshots: Sequence[Snapshot]) -> set[str]:
 def _needless_acceptances(
     snapshots: Sequence[Snapshot], needed_manifests: set[tuple[str, str]]
 ) -> Iterator[str]:
-    """Yield the ids of the records that accept only gaps which no remaining backup has.
+    """Yield the ids of the records of accepted gaps, if no remaining backup has any of these gaps.
 
     `needed_manifests` are the run and the path of each remaining backup's manifest. The records of a cluster
     without such a manifest are left alone, because that cluster is not being pruned.

@@ -191,8 +191,8 @@ class PruneRequest:
     ) -> None:
         """Add ways to free space to the error of a prune that has failed on a full disk.
 
-        If removing snapshots has failed or has not helped, no further removal is suggested, because it could
-        lose backups for nothing.
+        `before` and `remaining` are the snapshots before and after the attempt. If removing snapshots has
+        failed or has not helped, no further removal is suggested, because it could lose backups for nothing.
         """
         has_tried_removal = len(remaining) < len(before) or error.message.startswith(restic.FORGETTING)
         removable = [] if has_tried_removal else remaining
@@ -229,7 +229,11 @@ class PruneRequest:
     def _policies_of_pinned(
         self, run: Execution, backups: Sequence[SnapshotEntry]
     ) -> dict[ClusterKey, Policy]:
-        """Return the policy that this prune applies to each of its clusters that has pinned backups."""
+        """Return the policy that this prune applies to each of its clusters that has pinned backups.
+
+        A pinned backup is kept because it has the last copy of deleted data. The hints on freeing space
+        suggest the same policy without the pins.
+        """
         pinned = [entry for entry in backups if entry.pins and self._matching([entry.snapshot])]
         if not pinned:
             return {}
@@ -268,6 +272,7 @@ class PruneRequest:
         ids_to_remove = [snapshot.id for snapshot in snapshots_of(decisions, kept=False)]
 
         def recheck() -> None:
+            """Decide again after waiting, and raise Refused if a snapshot to remove must now be kept."""
             current = entries(_with_retention(self._matching(repository.snapshots()), retentions))
             _require_still_removable(ids_to_remove, self._decide(run, repository, retentions, current))
 
@@ -308,7 +313,10 @@ class PruneRequest:
         retentions: Retentions | None,
         backups: Sequence[SnapshotEntry],
     ) -> list[PruneDecision]:
-        """Decide on the snapshots of the requested type, by each cluster's retention or else by `policy`."""
+        """Decide which backups to keep: by each cluster's own retention, or by `policy` if there are none.
+
+        Only snapshots of the requested type are considered; an empty type means all.
+        """
         types = {self.type}
         if self.type == SnapshotType.BACKUP:
             # Otherwise no scheduled prune would ever remove a recovered snapshot.
@@ -392,10 +400,12 @@ class PruneRequest:
     ) -> None:
         """Remove the backups, then the manifests and records that are left over, then the unused data.
 
-        In this order, an interruption leaves no backup without its manifest.
+        In this order, an interruption leaves no backup without its manifest. `recheck` raises if the backups
+        must no longer be removed, because the repository has changed meanwhile.
 
         A manifest without data may belong to a backup that is about to finish. Restic waits for running
-        backups before it removes anything, so a manifest that still has no data afterwards can be removed.
+        backups before it removes anything, so a manifest is removed only if it has no data both before and
+        after that wait.
         """
         launcher = launcher_of(repository)
         removed = set(ids_to_remove)
@@ -470,7 +480,10 @@ def _rebuild_index(
 
 
 def _extend_object_locks(protections: Iterable[StoreProtection]) -> tuple[int, ErrorData | None]:
-    """Extend the object locks. Return how many were extended, and the error if some were not."""
+    """Extend the object locks. Return how many were extended, and the error if some were not.
+
+    The error is returned and not raised, because the prune itself has succeeded and must be reported.
+    """
     locked = 0
     failure = None
     for protection in protections:
@@ -515,7 +528,10 @@ def _require_still_removable(ids_to_remove: Sequence[str], decisions: Sequence[P
 def _with_selections(
     run: Execution, repository: Repository, backups: Sequence[SnapshotEntry]
 ) -> list[SnapshotEntry]:
-    """Fill in the selection of backups that predate the selection tag, so each counts in its own series."""
+    """Add to old backups which part of the cluster they hold, which newer backups have as a tag.
+
+    Each selection is counted separately, so that backups of one part do not displace those of another.
+    """
     selections = {name: engine.info.selections for name, engine in run.plugins.engines.items()}
 
     def lacks_selection(entry: SnapshotEntry) -> bool:

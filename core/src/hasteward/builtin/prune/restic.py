@@ -36,8 +36,8 @@ def forget(launcher: Launcher, ids: Sequence[str], recheck: _Recheck = None) -> 
     """Remove snapshots by their full ids; restic would have to look up shorter ones.
 
     If a local disk is too full for restic, the snapshot files are deleted directly. An append-only server can
-    refuse although restic reports success, so the caller must check which snapshots are left. `recheck`
-    raises if the snapshots must no longer be removed; see `run_locking`.
+    refuse although restic reports success, so the caller must check which snapshots are left. `recheck` is
+    called before a retry, and raises if the snapshots must no longer be removed.
     """
     for start in range(0, len(ids), _IDS_AT_ONCE):
         batch = ids[start : start + _IDS_AT_ONCE]
@@ -65,11 +65,15 @@ def prune(launcher: Launcher) -> None:
         if space_error:
             _prune_in_steps(launcher, disk)
     if disk:
+        # Write the reserve files again, whose deletion lets the next prune run on a full disk.
         disk.keep_reserve()
 
 
 def _prune_in_steps(launcher: Launcher, disk: Disk | None) -> None:
-    """Prune with little space: delete the packs that are wholly unused, and then repack on a local disk."""
+    """Prune with little space: first delete the packs that are wholly unused, and then repack the others.
+
+    `disk` is None for a remote repository. Its free space is unknown, so it is not repacked.
+    """
     _raise_if_full(launcher, _try_making_room(launcher, _NO_REPACKING))
     if not disk:
         return
@@ -117,6 +121,7 @@ def _repack(launcher: Launcher, disk: Disk) -> None:
     """Rewrite partly used packs in rounds, each with the space that the previous round has freed."""
     disk.release_reserve()
     disk.keep_least_reserve()
+    # A round may use the free space divided by this, which doubles whenever the space runs out.
     divisor = 1
     for _ in range(_MAX_REPACK_ROUNDS):
         before = disk.space()
@@ -146,7 +151,11 @@ def _try_repack(launcher: Launcher, disk: Disk, *options: str) -> bool:
 def _try_restic(
     launcher: Launcher, arguments: Sequence[str], doing: str = _DELETING, recheck: _Recheck = None
 ) -> RunFailed | None:
-    """Run restic. Return the error if it ran out of space, and None on success. Other errors are raised."""
+    """Run restic, and return the error if it ran out of space, so that the caller can make room and retry.
+
+    Return None on success; other errors are raised. `doing` names the action in messages. `recheck` is called
+    after waiting for a lock, and raises if the command must no longer run.
+    """
     try:
         run_locking(launcher, arguments, doing=doing, recheck=recheck)
     except RunFailed as error:
@@ -159,10 +168,11 @@ def _try_restic(
 def _try_making_room(
     launcher: Launcher, arguments: Sequence[str], doing: str = _DELETING, recheck: _Recheck = None
 ) -> RunFailed | None:
-    """Run restic. If a local disk is full, delete the reserve and then the empty folders, and retry after
-    each.
+    """Run restic. If a local disk is full, free some space and retry.
 
-    Return the error if there is still no space, and None on success.
+    First the reserve files that are kept for this case are deleted, and then empty folders. Return the error
+    if there is still no space, and None on success. `doing` names the action in messages. `recheck` is called
+    before a retry, and raises if the command must no longer run.
     """
     space_error = _try_restic(launcher, arguments, doing, recheck)
     if disk := disk_of(launcher.location):

@@ -119,10 +119,11 @@ class ByHand:
 
 
 def _may_have_policy(run: Execution, backups: Sequence[Snapshot], *, asked: bool) -> bool:
-    """Return whether the backups' tags suggest that a BackupPolicy applies to them.
+    """Guess from the backups' tags whether a BackupPolicy applies, when the policies cannot be read.
 
-    That is so if the operator has made one of them. If no API server was `asked`, it is enough that their
-    engine only runs in Kubernetes. This spares a host without Kubernetes a needless warning.
+    One does if the operator has made any of the backups. `asked` is False if there was no API server to ask;
+    then a backup of an engine that only runs in Kubernetes is enough. Other backups need no warning about
+    unread policies.
     """
     if any(backup.tags.schedule_name == "policy" for backup in backups):
         return True

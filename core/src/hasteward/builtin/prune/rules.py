@@ -149,7 +149,10 @@ def _group_into_series(jobs: Iterable[_BackupJob]) -> Iterable[list[_BackupJob]]
 
 
 def _pin_reasons(backups: Sequence[SnapshotEntry], days: int, now: datetime) -> dict[str, str]:
-    """Return the reason to keep each backup that has a pin in force, by snapshot id. Pins last for `days`."""
+    """Return the reason to keep each backup that has a pin in force, by snapshot id. Pins last for `days`.
+
+    A pin protects the last backup before a loss of data.
+    """
     reasons = {}
     for entry in backups:
         if pins := unexpired_pins(entry.pins, days, now):
@@ -159,7 +162,10 @@ def _pin_reasons(backups: Sequence[SnapshotEntry], days: int, now: datetime) -> 
 
 
 def _keep_if_needed(decision: PruneDecision, needed: dict[str, str]) -> PruneDecision:
-    """Keep a job, whatever was decided, if `needed` has a reason for the id of one of its snapshots."""
+    """Change a decision to "keep" if one of its snapshots is needed for a pin or an open gap.
+
+    `needed` has the reason to keep each such snapshot, by its id.
+    """
     reasons = [needed[entry.snapshot.id] for entry in decision.entries if entry.snapshot.id in needed]
     if not reasons:
         return decision
@@ -199,13 +205,17 @@ def _rank(entry: SnapshotEntry) -> _DefectRank:
 
 
 def _doubtful_dates(backups: Sequence[SnapshotEntry], now: datetime) -> dict[str, list[_DateDoubt]]:
-    """Return the reasons to doubt the dates of proven backups, by snapshot id."""
+    """Return the reasons to doubt the dates of proven backups, by snapshot id.
+
+    A backup that a wrong clock has dated must not displace backups with a correct date.
+    """
     doubts: dict[str, list[_DateDoubt]] = defaultdict(list)
     proven = [entry for entry in backups if entry.proven]
     misdated = _misdated_ids([entry.snapshot for entry in proven])
     for entry in proven:
         if entry.snapshot.time > now:
             doubts[entry.snapshot.id].append(_DateDoubt.FUTURE)
+        # `followers` stand for backups that were made after this one, but have an earlier date.
         if entry.followers or entry.snapshot.id in misdated:
             doubts[entry.snapshot.id].append(_DateDoubt.OUT_OF_ORDER)
     return doubts
@@ -215,7 +225,8 @@ def _misdated_ids(backups: Sequence[Snapshot]) -> set[str]:
     """Return the ids of the backups whose date (`time`) contradicts when they were written (`made`).
 
     A backup is misdated if it is dated after it was written. It is also misdated if it is dated before a
-    backup that existed already, and earlier than a wait of its run can explain.
+    backup that existed already, unless it was written within `_LONGEST_WAIT` of its date: a backup is dated
+    at the start of its run, which may then have waited.
     """
     misdated = {backup.id for backup in backups if backup.made and backup.time > backup.made + MAX_CLOCK_SKEW}
     written = [(backup.made, backup) for backup in backups if backup.made and backup.time <= backup.made]
@@ -231,9 +242,10 @@ def _misdated_ids(backups: Sequence[Snapshot]) -> set[str]:
 
 
 def _decide_series(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
-    """Decide on a series. If the clock may have jumped ahead, also keep what was kept before the jump.
+    """Decide which backups of one series to keep, guarding against a clock that has jumped ahead.
 
-    A clock that is ahead makes all earlier backups look old, and only the pause between backups reveals it.
+    Such a clock makes all earlier backups look old, and only a long pause between backups reveals it. After a
+    recent pause, the backups that the policy kept before the pause are therefore kept too.
     """
     spared: set[str] = set()
     if first_after_jump := _first_after_clock_jump(jobs, now):
@@ -266,7 +278,7 @@ def _first_after_clock_jump(jobs: Sequence[_BackupJob], now: datetime) -> _Backu
 
 
 def _cluster_key(snapshot: Snapshot) -> Hashable:
-    """Return a key for the snapshot's series that also tells clusters with the same name apart."""
+    """Return a key for the snapshot's series that differs between two clusters with the same name."""
     return series_of(snapshot), snapshot.tags.identity
 
 

@@ -44,7 +44,8 @@ def ways_to_free_space(
 ) -> Iterator[str]:
     """Yield the ways to free space as lines of a hint, starting with those that lose the least.
 
-    `remaining` is what stays in the repository, of all clusters. `applied` are the policies of this prune.
+    `configured` are the retentions of prune jobs and BackupPolicies. `remaining` is what stays in the
+    repository, of all clusters. `applied` has this prune's policy for each cluster with pinned backups.
     """
     if repository.claim:
         yield f"to give up nothing, raise the storage request of PersistentVolumeClaim {repository.claim}"

@@ -38,6 +38,7 @@ UNPAUSE = per_run(
 
 
 def _unpause_work(inputs: Inputs) -> Work:
+    """Build the request of ``repair --unpause``, which turns failover on after an interrupted repair."""
     from hasteward.builtin.repair.request import UnpauseRequest
     from hasteward.builtin.repair.text import unpaused
 

@@ -35,7 +35,10 @@ class RepairWithRepositoryOnDemand:
         return self.repair.cluster
 
     def perform(self, run: Execution) -> RepairData:
-        """Repair from this machine, or in the Job that mounts the PVC if data has to be saved there."""
+        """Repair from this machine, looking up the repository only if data has to be saved.
+
+        If the repository then turns out to be on a PVC, the repair starts again in a Job that mounts it.
+        """
         repository = cast("Repository", Lazy(lambda: self._repository(run)))
         try:
             return self.repair.perform(run, on_demand=repository)

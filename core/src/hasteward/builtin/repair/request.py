@@ -126,6 +126,8 @@ class RepairRequest:
         """Repair the members one after the other, the least destructive way that works.
 
         `on_demand` stands in for a missing `repository`, and is opened only if something has to be saved.
+        `self.unset` is the error that says why no repository is configured. It is raised if the repair has to
+        save data, and is otherwise a warning.
         """
         if self.instance is not None and self.promote is not None:
             raise InvalidInput(
@@ -189,7 +191,7 @@ class RepairRequest:
         )
 
     def _branch_data(self, branch: SavedBranch) -> SavedBranchData:
-        """Describe a branch that was given up, with the ``diff --rows`` command that shows its rows."""
+        """Describe a member's diverged data that was given up, with the command that shows its rows."""
         source = [branch.snapshot[:8]] if branch.snapshot else ["-i", str(branch.ordinal)]
         flags = self.cluster.flags + (self.repository.words if self.repository else ())
         command = self.cluster.command("diff", "--rows", *source, flags=flags)
@@ -204,8 +206,9 @@ class UnpauseRequest:
     cluster: ClusterRequest
 
     def perform(self, run: Execution) -> RepairData:
-        """Resume the database's operator after an interrupted repair. Raises Refused if the pause must
-        stay.
+        """Resume the database's operator, which an interrupted repair has left paused.
+
+        Raises Refused if the pause must stay.
         """
         engine = run.engine(self.cluster, Capability.HEAL)
         permissions.require(run, self.cluster, engine, Capability.HEAL)

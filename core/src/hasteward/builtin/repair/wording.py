@@ -19,7 +19,10 @@ ONLY_WATCHED = "Recovered by the database's operator; this run only watched"
 
 
 def repair_sentences(result: RepairResult) -> tuple[str, ...]:
-    """Return all that a repair has done, in order."""
+    """Return all that a repair has done, in order.
+
+    `result.settled` is the id of an interrupted earlier run, whose repair was finished or undone first.
+    """
     lines = []
     if result.finished:
         lines.append(f"Finished {_describe_treatments(result.finished)} that run {result.settled} had begun")

@@ -26,6 +26,7 @@ def configured_repositories(inputs: Inputs) -> Iterator[tuple[str, RepositoryReq
     from hasteward.config.tables import tables
 
     backups_path = inputs.settings.resolved("backups_path")
+    # A location that comes from a table of the file is listed below, with its name.
     if backups_path.value and backups_path.origin is not Origin.TABLE:
         yield "", _request_or_error(inputs.repository)
     for name in tables(inputs.settings.file, "repositories"):
@@ -33,6 +34,7 @@ def configured_repositories(inputs: Inputs) -> Iterator[tuple[str, RepositoryReq
 
 
 def _request_or_error(make: Callable[[], RepositoryRequest]) -> RepositoryRequest | HastewardError:
+    """Call `make`, and return its error instead of raising it, so that the other repositories are listed."""
     try:
         return make()
     except HastewardError as error:

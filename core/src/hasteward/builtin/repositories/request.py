@@ -119,6 +119,7 @@ class RepositoriesRequest:
         return [request for _, request in self.repositories if isinstance(request, RepositoryRequest)]
 
     def _list_configured(self, run: Execution) -> list[RepositoryData]:
+        """Open the configured repositories in parallel, and return the state of each."""
         return map_in_threads(self.repositories, lambda name_and_request: _inspect(run, *name_and_request))
 
     def _list_declared(self, run: Execution) -> list[RepositoryData]:
@@ -153,7 +154,10 @@ def _inspect_named(run: Execution, named: NamedRepository) -> RepositoryData:
 
 
 def _inspect(run: Execution, name: str, request: RepositoryRequest | HastewardError) -> RepositoryData:
-    """Open a repository and return its state. Any error gives the state "failed"."""
+    """Open a repository and return its state. Any error gives the state "failed".
+
+    `request` is itself an error if the repository's settings are invalid.
+    """
     if isinstance(request, HastewardError):
         return RepositoryData(name, "", "", State.FAILED, request.message)
     try:

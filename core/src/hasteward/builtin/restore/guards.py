@@ -21,10 +21,13 @@ _REVEALING = frozenset({"snapshot.none", "snapshot.other", "snapshot.unknown"})
 
 @contextlib.contextmanager
 def guarded_context(owner: str, run: Execution, request: ClusterRequest) -> Iterator[EngineContext]:
-    """Yield an engine context whose lease check runs the plugins' restore guards.
+    """Yield the engine context for a restore or undo, in which plugins can veto the run.
+
+    The plugins' guards are called as the context's `check_lease`, and raise to stop the run.
 
     `owner` is the DatabaseRestore that asks for the run, as ``NAME/UID``, or "". With an owner, the plan's
-    token is bound to that object, and errors that would reveal other users' backups are replaced.
+    confirmation token is valid only for that object, and errors that would reveal other users' backups are
+    replaced.
     """
     if owner:
         run.plugins.require("operator", "--object")

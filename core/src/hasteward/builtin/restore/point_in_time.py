@@ -32,9 +32,7 @@ class PointInTimeRequest(RestoreRequest):
     scratch: DrillOptions = field(default_factory=DrillOptions)
 
     def __post_init__(self) -> None:
-        """Raise InvalidInput unless exactly one of ``--at`` and ``--before`` is given, and no other
-        source.
-        """
+        """Raise InvalidInput unless either ``--at`` or ``--before`` alone says what to restore."""
         if not (self.target.time or self.target.before):
             raise InvalidInput(
                 "a recovery needs a moment", hint="give --at or --before", code="setting.missing"

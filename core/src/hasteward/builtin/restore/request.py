@@ -164,6 +164,7 @@ class RestoreRequest:
             return self._data(run, engine, result)
 
     def _parameters(self, run: Execution) -> RestoreParameters:
+        """Return the parameters for the restore pipeline. It is `agreed` by ``--yes`` or ``--confirm``."""
         return RestoreParameters(
             snapshot=self.snapshot,
             options=self.options,
@@ -174,7 +175,11 @@ class RestoreRequest:
         )
 
     def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
-        """Convert the pipeline's result, and add the commands to undo it or to take the original's place."""
+        """Convert the pipeline's result to the command's, and add the commands that may follow.
+
+        One undoes the restore. The other is for a copy of another cluster, whose events, jobs and
+        subscriptions were switched off: it restores the copy again with these running.
+        """
         has_added_data = self.options.only_adds and self.options.keep_old and not result.dry_run
         can_undo = (
             (result.outcome.kept or has_added_data)

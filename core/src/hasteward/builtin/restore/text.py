@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 
 def restore(data: RestoreData, paint: Paint, *, has_triage: bool = True) -> Iterable[str]:
-    """Yield what was restored, kept, checked and skipped, and the next commands; or the plan of a dry run."""
+    """Yield what was restored, kept, checked and skipped, and the next commands; or the plan of a dry run.
+
+    `has_triage` says that the engine supports triage, which is then suggested.
+    """
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
         if data.recovery and data.recovery.at:

@@ -29,7 +29,8 @@ class Recording(ObserverSpec):
     def __init__(self) -> None:
         self._file: BinaryIO | None = None
         self._ended = threading.Event()
-        # a run in another thread shares its process with others
+        # Cancelling signals the main thread. A run in another thread shares its process with other runs, and
+        # so cannot be cancelled.
         self._cancellable = threading.current_thread() is threading.main_thread() and can_stop()
 
     @hookimpl
@@ -59,18 +60,20 @@ class Recording(ObserverSpec):
                 ).start()
 
     def _watch_for_cancel(self, cancel_file: Path) -> None:
-        """Wait until the cancel file appears, then send SIGTERM to the main thread. Return if the run
-        ends.
-        """
+        """Stop the run with SIGTERM when `Runs.cancel` creates `cancel_file`. Return when the run ends."""
         while not os.access(cancel_file, os.F_OK):
             if self._ended.wait(_POLL_SECONDS):
                 return
+        # During a shutdown, a second signal would kill the process before it has cleaned up.
         if can_stop():
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
 
     @hookimpl
     def event(self, run: RunInfo, line: str) -> None:
-        """Append the event. On a full disk, the warning comes once, at the end."""
+        """Append an event's JSON line to the run's record.
+
+        Write errors are ignored here, so that a full disk causes only one warning, at the end of the run.
+        """
         del run
         if self._file:
             with contextlib.suppress(OSError):
@@ -89,6 +92,7 @@ class Recording(ObserverSpec):
             report.pop("events", None)  # they are in the record already
             explanation: list[str] = []
             for part in outcome.parts:
+                # An "explained" failure is left out, because other parts describe it in more detail.
                 if part.error and not part.is_from_status and part.kind != "explained":
                     explanation += part.text
             line = json.dumps({"type": "result", **report, "explanation": explanation})

@@ -96,12 +96,15 @@ class Runs:
         about: tuple[str, str, str] = ("", "", ""),
         environment: Mapping[str, str] | None = None,
     ) -> RunRecord:
-        """Start ``hasteward`` with these arguments, in a process that outlives this one. `about` names
+        """Start ``hasteward`` with these arguments in a process that outlives this one; return its record.
+
+        The process writes its output into the record's file. `asked_by` names the user, and `about` the
         engine, namespace and cluster. Raises DependencyError if the record cannot be written.
         """
         command = installed().named_by(list(argv))
         record = RunRecord(secrets.token_hex(8), command, *about, asked_by or user(), datetime.now(UTC))
         if installed().is_observed(list(argv)) and not installed().plugins().is_off("runs"):
+            # Only the observer of this plugin watches for a request to cancel.
             record = replace(record, cancellable=True)
         run_variables = {RECORD_VARIABLE: record.id, "HASTEWARD_OUTPUT": "jsonl"}
         with self.create(record) as file:
@@ -142,8 +145,10 @@ class Runs:
         return file
 
     def cancel(self, run: str, *, asked_by: str = "") -> RunRecord:
-        """Ask a run to stop as on Ctrl-C, and do not wait for that. A second request, or one for a run that
-        has ended, changes nothing. Raises Refused unless the run is `cancellable`.
+        """Ask a run to stop as on Ctrl-C, by creating the file that its process watches for.
+
+        This does not wait. A second request, or a request for a run that has ended, changes nothing. Raises
+        Refused unless the run is `cancellable`.
         """
         record = self.get(run)
         cancel_file = self.cancel_file(run)
@@ -174,9 +179,7 @@ class Runs:
         return tuple(islice(filter(None, map(_read_record, self._files())), last))
 
     def get(self, run: str) -> RunRecord:
-        """Return the record whose id begins with `run`. Raises InvalidInput if it is unknown or
-        unreadable.
-        """
+        """Return the record whose id begins with `run`, or raise InvalidInput."""
         if record := _read_record(self._file(run)):
             return record
         raise _unknown_run(f"the record of run {run} cannot be read")
@@ -226,7 +229,8 @@ def _parse_lines(text: bytes) -> Iterator[dict[str, Any]]:
 def _read_record(path: Path) -> RunRecord | None:
     """Read a record, and derive the run's state from the file's lock and last line.
 
-    Returns None if the file has just been created or removed, or is damaged.
+    A run holds the lock while it lives, so without a lock and a result it was killed. Returns None if the
+    file has just been created or removed, or is damaged.
     """
     with (
         contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError),
@@ -249,6 +253,7 @@ def _read_record(path: Path) -> RunRecord | None:
 
 
 def _parse_header(header: Mapping[str, Any]) -> RunRecord:
+    """Parse the first line of a record, which says what was started and by whom."""
     return RunRecord(
         id=str(header["id"]),
         command=str(header["command"]),
@@ -315,7 +320,11 @@ class RunProgress(Result):
 
 
 def progress_in(lines: Sequence[Mapping[str, Any]]) -> RunProgress | None:
-    """Return the latest progress in a run's event lines, or None if its current phase has reported none."""
+    """Return the latest progress in a run's event lines, or None if its current phase has reported none.
+
+    In a line, `done` and `about` are the transferred and the expected bytes. `share` is the engine's own
+    estimate from 0 to 1, which is preferred.
+    """
     for line in reversed(lines):
         if line.get("type") == "phase":
             break

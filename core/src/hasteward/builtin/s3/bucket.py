@@ -50,11 +50,7 @@ class ObjectLock:
 
 
 class Bucket:
-    """The files of one repository in a bucket.
-
-    `credentials` are the environment variables that restic receives; None uses our own environment.
-    `files` are its certificates and keys.
-    """
+    """The files of one repository in a bucket."""
 
     def __init__(
         self,
@@ -62,6 +58,11 @@ class Bucket:
         credentials: Mapping[str, str] | None = None,
         files: Mapping[str, str] | None = None,
     ) -> None:
+        """Address the bucket of the restic `location`, without connecting yet.
+
+        `credentials` are the environment variables that restic receives; None uses our own environment.
+        `files` are its certificates and keys.
+        """
         self._address = Address.of(location)
         self.name = self._address.bucket
         self.prefix = self._address.prefix
@@ -87,10 +88,11 @@ class Bucket:
         return ObjectLock(rule["Mode"], days) if days else None
 
     def _shows_no_lock(self, refusal: Any) -> bool:
-        """Return whether the file ``config`` proves that a bucket which hides its settings locks nothing.
+        """Return whether a bucket locks nothing, judging by the repository's file ``config``.
 
-        `refusal` is the error from reading the lock configuration, a permission that restic does not need.
-        Only versioned files can be locked, so if access was denied and the file has a version,
+        This is the fallback if reading the lock configuration was denied or is not supported; `refusal` is
+        that error. For any other error, or if the file is locked, return False. Only versioned files can be
+        locked. So if access was denied and the file has a version, the answer is unknown, and
         PermissionDenied is raised.
         """
         denied = _error_code(refusal) in _DENIED
@@ -118,8 +120,10 @@ class Bucket:
         return True
 
     def may_hide_files(self) -> bool:
-        """Return whether these credentials can delete as a prune does. Tested on a file that does not
-        exist.
+        """Return whether these credentials can delete files as a prune does.
+
+        In a versioned bucket, that only hides a file behind a delete marker. The probe deletes a file that
+        does not exist.
         """
         try:
             with self._translate_errors("asking what may be removed from"):
@@ -169,6 +173,7 @@ class Bucket:
         return until
 
     def _head(self, version: FileVersion) -> Any:
+        """Return the metadata of a file version, which includes its object lock."""
         with self._translate_errors("reading how long files are locked in"):
             return self._client.head_object(Bucket=self.name, Key=version.path, VersionId=version.id)
 
@@ -184,6 +189,7 @@ class Bucket:
                 )
 
         def extend(version: FileVersion) -> None:
+            """Lock one version until `until`. A longer lock or another mode that it already has is kept."""
             try:
                 set_retention(version, lock.mode)
             except (PermissionDenied, RunFailed):
@@ -224,7 +230,7 @@ class Bucket:
 
     @contextmanager
     def _translate_errors(self, doing: str) -> Iterator[None]:
-        """Convert the library's errors to ours."""
+        """Convert botocore's errors to ours. `doing` begins the message, as in "reading files in"."""
         what = f"{doing} bucket {self.name}"
         try:
             yield
@@ -247,6 +253,7 @@ class Bucket:
 
 
 def _parse_version(entry: Mapping[str, Any], **fields: Any) -> FileVersion:
+    """Convert an entry of ListObjectVersions. `fields` differ between versions and delete markers."""
     return FileVersion(entry["Key"], entry["VersionId"], entry["LastModified"], entry["IsLatest"], **fields)
 
 

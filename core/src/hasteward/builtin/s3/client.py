@@ -183,6 +183,7 @@ class _FixedCredentialProvider:
     """Takes the place of botocore's search for credentials."""
 
     def __init__(self, credentials: Any) -> None:
+        """Answer botocore's call of `load_credentials` with `credentials`, so that it searches no others."""
         self.load_credentials = lambda: credentials
 
 

@@ -25,6 +25,7 @@ TO = per_run(
 
 
 def _text(data: RecoverData, paint: Paint) -> Iterable[str]:
+    """Yield the text output of ``recover``: how many files were restored, and which were hidden."""
     from hasteward.domain.units import counted
 
     if not data.files and not data.hidden:

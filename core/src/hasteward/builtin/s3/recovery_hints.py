@@ -25,7 +25,8 @@ def missing_repository_hint(request: RepositoryRequest) -> str:
 
         bucket = Bucket(request.location, request.credentials, request.files)
         config = f"{bucket.prefix}config"
-        # one small request first, because most places never had a repository
+        # List only the versions of ``config`` first. That is cheap, and most locations never had a
+        # repository.
         if time_before_loss(bucket.versions("config"), config) is not None:
             when = time_before_loss((file for file in bucket.versions() if not bucket.is_lock(file)), config)
             return recover_hint(request, when) if when else ""

@@ -81,7 +81,8 @@ class RecoverRequest:
         survey = self._survey_bucket(bucket)
         total = sum(file.size for file in survey.to_restore)
         hidden = dict(survey.malformed)
-        # restic can judge the rest only when the repository opens
+        # Only restic can tell which newer files belong to another repository. It may be unable to open this
+        # repository until the lost files are restored and the malformed files hidden.
         check_later = bool(survey.to_restore or survey.malformed)
         if not check_later:
             hidden = self._foreign_files(run, survey)
@@ -118,6 +119,7 @@ class RecoverRequest:
                 code="recover.nothing",
             )
         added = added_since(files, self.time)
+        # The files to examine: those added since that time and not deleted, and restic's lock files.
         visible = {first: current for first, current in added if not current.hidden}
         visible |= {lock: lock for lock in versions if bucket.is_lock(lock) and not lock.hidden}
         malformed, newer = _split_malformed(bucket, visible)
@@ -174,10 +176,11 @@ def _name_of(bucket: Bucket, version: FileVersion) -> str:
 def _split_malformed(
     bucket: Bucket, current_by_first: dict[FileVersion, FileVersion]
 ) -> tuple[dict[str, FileVersion], dict[str, FileVersion]]:
-    """Return the malformed and the well-formed files, each as current versions by name.
+    """Split newer files into those that restic cannot have written and the rest, each by name.
 
-    Only files that restic reads unasked are included. A file is judged by its first version, because
-    restic never overwrites a file.
+    `current_by_first` maps each file's first version to its current version. The first is judged, because
+    restic never overwrites a file; the current is returned. Only keys, indexes, snapshots and locks are
+    included, because restic reads all of them and fails on a bad one.
     """
     firsts = [first for first in current_by_first if strays.is_always_read(_name_of(bucket, first))]
     with ThreadPoolExecutor(_AT_ONCE) as pool:

@@ -60,6 +60,7 @@ def time_before_loss(versions: Iterable[FileVersion], config: str) -> datetime |
     ]
     if not lost_configs:
         return None
+    # Histories are newest first: take the last lost version, and the version that has replaced it.
     lost = lost_configs[0]
     successor = configs[configs.index(lost) - 1]
     write_times: list[datetime] = []

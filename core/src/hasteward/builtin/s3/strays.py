@@ -82,9 +82,11 @@ def is_malformed(name: str, content: Iterable[bytes]) -> bool:
 
 
 def foreign_files(launcher: Launcher, newer: Collection[str], older: Collection[str]) -> list[str]:
-    """Return the well-formed files among `newer` that this repository's key cannot decrypt, and harmful keys.
+    """Return the names in `newer` that make restic fail although the files are well-formed.
 
-    `older` are the names of all other files. Raises an error if no key opens the repository.
+    These are the files that this repository's key cannot decrypt, and the keys that get in the way of opening
+    it. `newer` were added after the time to recover to, and `older` are all other files. Raises an error if
+    no key opens the repository.
     """
     working_key, harmful_keys = _classify_keys(
         launcher, _ids_in_folder("keys", newer), _ids_in_folder("keys", older)
@@ -141,6 +143,8 @@ def _classify_keys(launcher: Launcher, newer: Sequence[str], older: Sequence[str
 
     A key does harm if our password opens it but it belongs to another repository. If there are more keys than
     restic tries, the newer keys of other passwords do harm too.
+
+    `newer` are the ids of the keys added after the time to recover to, and `older` the rest.
     """
     working: set[str] = set()
     foreign_keys: set[str] = set()

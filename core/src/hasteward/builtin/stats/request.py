@@ -188,7 +188,7 @@ def _total_size(snapshots: Iterable[Snapshot]) -> int:
 def _cluster_stats(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsData:
     """Summarise one cluster's `snapshots`, which are sorted newest first and take `stored` bytes.
 
-    Only backups of the whole cluster count for the growth.
+    The data that repairs have saved of single members does not count for the growth.
     """
     dumps = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.BACKUP]
     newest = (dumps or snapshots)[0]

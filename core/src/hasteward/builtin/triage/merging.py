@@ -15,7 +15,7 @@ _MEMBER = "\0"
 
 
 def joint_name(members: Sequence[str]) -> str:
-    """Name several members as a shell does: ``db-{0,1,2}``. A sentence about one member stays readable."""
+    """Name several members as a shell does, ``db-{0,1,2}``, so that they fit where one name stood."""
     members = list(dict.fromkeys(members))
     if len(members) == 1:
         return members[0]
@@ -27,7 +27,10 @@ def joint_name(members: Sequence[str]) -> str:
 
 
 def template_of(text: str, member: str) -> str:
-    """Return the text with a placeholder for the member's name. `db-1` does not match in `db-10`."""
+    """Return the text with a placeholder for the member's name. `db-1` does not match in `db-10`.
+
+    Texts with the same template say the same about different members, and can be merged.
+    """
     if not member:
         return text
     return re.sub(rf"(?<!\w){re.escape(member)}(?!\w)", _MEMBER, text)
@@ -58,7 +61,10 @@ def merge_sentences(sentences: Iterable[str], members: Sequence[str]) -> list[st
 
 
 def merge_clauses(text: str, members: Sequence[str]) -> str:
-    """Merge the clauses of a text, which are separated by semicolons outside of parentheses."""
+    """Shorten a text by merging the clauses that say the same about different members.
+
+    "db-0 is down; db-1 is down" becomes "db-{0,1} is down". Semicolons in parentheses end no clause.
+    """
     clauses: list[str] = []
     for part in text.split("; "):
         in_parentheses = bool(clauses) and clauses[-1].count("(") > clauses[-1].count(")")

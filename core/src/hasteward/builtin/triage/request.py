@@ -112,7 +112,10 @@ class TriageRequest:
     warn: bool = True
 
     def perform(self, run: Execution) -> TriageData:
-        """Check the privileges and triage the cluster. This changes nothing, except with `Depth.STOP`."""
+        """Check the privileges and triage the cluster. This changes nothing, except with `Depth.STOP`.
+
+        With `warn`, the report also gets advice on repairs, and the period that can be recovered.
+        """
         engine = run.engine(self.cluster, Capability.TRIAGE)
         if self.depth is Depth.STOP and engine.supports("plan_stop"):
             permissions.require(run, self.cluster, engine, Capability.TRIAGE, Capability.HEAL)

@@ -44,7 +44,11 @@ def state_and_reason(report: TriageData) -> tuple[TriageState, str]:
 
 
 def _main_reason(report: TriageData, critical: list[DiagnosisData], unhealthy: list[MemberData]) -> str:
-    """Return the first critical finding, else the problem with the latest data, else the members' health."""
+    """Return one line on why a cluster is not healthy.
+
+    That is the first critical finding. Without one, it is why the primary is not proven to have the latest
+    data, or else the health of each unhealthy member.
+    """
     if critical:
         first = critical[0]
         return first.summary if first.member in first.summary else f"{first.member}: {first.summary}"

@@ -124,7 +124,10 @@ def _short_reason(data: TriageData) -> str:
 
 
 def _latest_data_phrase(data: TriageData) -> str:
-    """Return which members have the latest data, or what is wrong. A primary is named without replicas."""
+    """Return the phrase that says which members have the latest data, or what is wrong.
+
+    If a primary has the latest data, the replicas that have it too are not named.
+    """
     authority = Authority(data.authority)
     if authority is not Authority.PROVABLE:
         return _AUTHORITY_PROBLEMS[authority]
@@ -142,7 +145,11 @@ def _health(value: str, paint: Paint) -> str:
 
 
 def _with_main_facts(member: MemberData, reason: str) -> MemberData:
-    """Keep a member's first facts, the data that only this member has, and the first thing not known."""
+    """Shorten a member's evidence for the one-screen report of an outage.
+
+    What remains is its first facts, the fact about data that only this member has, and the first thing that
+    is not known. The last two are left out if `reason`, which is printed above the table, says them already.
+    """
     facts = list(member.evidence[:_FACTS_IN_OUTAGE])
     if member.branch is not None and member.branch.text not in reason:
         facts += [text for text in member.evidence[_FACTS_IN_OUTAGE:] if member.branch.text in text]
@@ -171,6 +178,7 @@ def _evidence_cells(member: MemberData) -> list[str]:
 
 
 def _table(members: Iterable[MemberData], paint: Paint) -> list[str]:
+    """Format the table of members. Each further piece of evidence gets a row of its own."""
     rows = []
     for member in members:
         first, *rest = _evidence_cells(member) or [""]
@@ -184,7 +192,8 @@ def _without_repetition(
 ) -> DiagnosisData:
     """Return the finding without evidence that the report shows elsewhere.
 
-    That is in the finding's summary, the reason for the authority, or the table of `members`.
+    Elsewhere means in the finding's summary, in the explanation of who has the latest data, or in the table
+    of `members`.
     """
     shown = {finding.summary}
     for member in members:

@@ -17,9 +17,10 @@ _DISPLAYS = re.compile(r"kubectl (get|describe|logs|top|auth|\w+ status)\b")
 
 
 def is_outage(data: TriageData) -> bool:
-    """Whether no primary is known to work; if the report names no primary, whether no member is.
+    """Whether the cluster is out of service: no primary is known to work.
 
-    An outage lasts until the database's operator has ended its recovery.
+    If the report names no primary, any working member is enough. While the database's operator is still
+    recovering the cluster, the outage continues.
     """
     if data.healthy or not data.members:
         return False
@@ -39,8 +40,9 @@ def worst_first(data: TriageData) -> list[DiagnosisData]:
 def finding_to_act_on(data: TriageData) -> DiagnosisData:
     """Return the finding whose remedy comes next in an outage. The report must have a finding.
 
-    A person's choices come first. Otherwise a remedy that changes something (unseal, repair) is preferred
-    to a remedy that only displays a log, after which triage would say the same again.
+    The finding that asks a person to choose between repairs comes first. Otherwise a remedy that changes
+    something (unseal, repair) is preferred to a remedy that only displays a log, after which triage would say
+    the same again.
     """
     findings = worst_first(data)
     for finding in findings:
@@ -62,6 +64,7 @@ def only_displays(finding: DiagnosisData) -> bool:
 
 
 def _commands(finding: DiagnosisData) -> list[str]:
+    """Return the commands in a finding's remedy, without the explanations."""
     return [text for label, text in hint_lines(finding.remedy) if label == "next"]
 
 

@@ -63,6 +63,7 @@ class UndoRequest:
             )
         context = run.context(self.cluster)
         if len(capabilities(engine)) > 1 and context.via is None:
+            # The engine undoes both repairs and restores. Finding out which is needed takes the API server.
             permissions.connect(context.kubernetes, cluster.namespace)
         permissions.require(run, self.cluster, engine, *needed_capabilities(engine, context, cluster))
         with guarded_context(self.owner, run, self.cluster) as guarded:

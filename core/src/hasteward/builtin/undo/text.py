@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 
 def undo(data: UndoData, paint: Paint, *, has_triage: bool = True) -> Iterable[str]:
-    """Yield what was undone and which data is kept, or the plan of a dry run."""
+    """Yield what was undone and which data is kept, or the plan of a dry run.
+
+    `has_triage` says that the engine supports triage, which is then suggested.
+    """
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     elif not data.run:

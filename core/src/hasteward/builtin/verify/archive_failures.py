@@ -57,7 +57,10 @@ def store_verdict(run: Execution, request: ClusterRequest, error: HastewardError
 
 
 def failure_on_object(discovered: FoundCluster) -> tuple[FailedRun, ...]:
-    """Return the failure in the cluster's annotation, unless the operator's own test has succeeded since."""
+    """Return the failed ``verify --method native`` that the cluster's annotation records.
+
+    The tuple is empty if there is none, or if the operator's own test has succeeded since.
+    """
     try:
         document = json.loads(discovered.annotation(FAILURE))
     except (ValueError, RecursionError):
@@ -98,6 +101,7 @@ def _parse_failure(document: Any, flags: str, succeeded: datetime | None) -> tup
 
 
 def _state_file(cluster: ClusterRef) -> StateFile:
+    """Return the file in which this machine stores a failed test of the cluster's archive."""
     return StateFile("archives", str(cluster))
 
 

@@ -51,10 +51,10 @@ class NativeVerifyRequest:
         return data
 
     def _verify(self, run: Execution) -> VerifyData:
-        """Run the restore test, and turn a refused recovery into Unproven or Untried.
+        """Run the restore test. If the recovery is refused, raise an error that says what is at fault.
 
-        Untried means that the scratch server is the cause. If archiving is off, the refusal stays, and a
-        stored failure is cleared because no later test could clear it.
+        Unproven blames the archive, and Untried a limit of the scratch server. If archiving is off, the
+        refusal is raised unchanged, and a stored failure is cleared because no later test could clear it.
         """
         try:
             return self._recover_and_read(run)
@@ -103,4 +103,5 @@ class _DiscardingSink:
     position = 0
 
     def write(self, data: bytes | memoryview) -> None:
+        """Only count the bytes: the dump is made just to prove that the data can be read."""
         self.position += len(data)

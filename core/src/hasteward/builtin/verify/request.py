@@ -121,6 +121,7 @@ class VerifyRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         if self.cluster.via is None and not self.options.programs:
+            # The scratch server will be a pod, which needs privileges in Kubernetes.
             permissions.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
             permissions.require_scratch(run, self.cluster, self.options.namespace)
         request = VerifyParameters(self.snapshot, self.instance, self.options, self.selection)

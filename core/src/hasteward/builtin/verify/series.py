@@ -59,7 +59,11 @@ class VerifyEachSeries:
         return self.request.cluster
 
     def perform(self, run: Execution) -> VerifyData:
-        """Test every series, even if some fail, and return or raise the worst result."""
+        """Test every series, even if some fail, and return or raise the worst result.
+
+        A series is the backups of one selection of the cluster, such as certain databases. If a series has
+        the tag `only`, the others are skipped. If no series is found, `request` runs unchanged.
+        """
         run.engine(self.cluster, Capability.DRILL)
         targets = self._targets(run)
         if not targets:
@@ -85,7 +89,8 @@ class VerifyEachSeries:
     def _targets(self, run: Execution) -> list[_SeriesTarget]:
         """Return the snapshot to test for each series: its newest backup that is not known to be damaged."""
         if is_out_of_reach(self.request.repository):
-            # Let the PVC's Job choose the snapshot. It may run a release that knows no other way.
+            # The repository is on a PVC, and cannot be listed here. Let the Job that mounts it choose the
+            # snapshot: it may run an older release that knows no other way.
             return [_SeriesTarget(tag, LATEST) for tag in self.scheduled]
         targets = []
         for series in self._series(run):
@@ -97,7 +102,10 @@ class VerifyEachSeries:
         return targets
 
     def _series(self, run: Execution) -> list[rules.Series]:
-        """Return the backup series of the scheduled jobs, or else the series that the repository shows."""
+        """Return the series of backups to test: one for the selection of each scheduled backup job.
+
+        If no such job has a backup, the series are derived from the backups in the repository.
+        """
         repository = run.repository(self.request.repository)
         cluster = self.cluster.cluster
         repository.prefetch("snapshots")

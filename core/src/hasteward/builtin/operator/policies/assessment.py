@@ -61,7 +61,10 @@ _ActiveClusters = Sequence[tuple[FoundCluster, "ClusterPolicy"]]
 
 
 def promises_of(run: Execution, access: Access, clusters: Sequence[FoundCluster]) -> Promises:
-    """Read the BackupPolicies and BackupRepositories, and report whether the clusters' promises are kept."""
+    """Report for ``get status`` whether the tasks that the clusters' policies schedule are done in time.
+
+    This reads the BackupPolicies and BackupRepositories. If that fails, `unjudged` in the result says why.
+    """
     policy_reading = policies_for(run, access, clusters)
     now = run.clock.now()
     why_unread = ""
@@ -121,9 +124,11 @@ def _gather_evidence(
 ) -> Iterator[Evidence]:
     """Yield the evidence on each active cluster, and then on each repository that these clusters use.
 
-    `statuses` are those of the BackupRepositories. They and the `policies` are None if they were not read.
+    `statuses` has the status of each BackupRepository. `statuses` and `policies` are None if they were not
+    read. Evidence with the subject "" is about the operator itself.
     """
     write_errors = policies.unwritten if policies else {}
+    # The prune and check records of each used repository; they are reported once, not for each cluster.
     maintenance: dict[str, dict[Promise, PromiseRecord]] = {}
     for cluster, policy in active:
         records, facts = _records_and_policy_facts(cluster, policy, policies, statuses, now)
@@ -153,12 +158,15 @@ def _records_and_policy_facts(
     statuses: Mapping[str, Json] | None,
     now: datetime,
 ) -> tuple[dict[Promise, PromiseRecord], list[Fact]]:
-    """Return the records by which a cluster is judged, and the problems of its policy.
+    """Return the records of a cluster's scheduled tasks, and the problems of its policy.
 
-    If its BackupPolicy could not be read, only the records on the cluster's object are available.
+    `policies` is None if the BackupPolicies were not read. The schedules are then unknown, so only the
+    records that an operator has written on the cluster's object count. `statuses` has the status of each
+    BackupRepository.
     """
     records = cluster_records(cluster)
     facts: list[Fact] = []
+    # A cluster that has lost its annotation ``policy`` can be judged without the BackupPolicies.
     if policies or not policy.policy:
         policy_created = policies.created.get(policy.policy) if policies else None
         since = _applies_since(cluster, policy_created)
@@ -202,8 +210,9 @@ def _triage_schedules(active: _ActiveClusters, now: datetime) -> Iterator[Eviden
 
 
 def _broken_promises(all_evidence: Sequence[Evidence], now: datetime) -> Iterator[BrokenData]:
-    """Yield a row for each broken promise that follows from the evidence."""
+    """Yield a row of ``get status`` for each scheduled task or policy that is not carried out as promised."""
     for evidence in all_evidence:
+        # A subject that is a string names a repository, or the operator itself.
         cluster = None if isinstance(evidence.subject, str) else ClusterData.of(evidence.subject)
         for reason in filter(breaks_promise, attention_reasons(evidence.facts, now)):
             yield BrokenData(cluster, reason.repository, promise_of(reason), reason.code, reason.text)
@@ -222,7 +231,11 @@ def _read_repository_statuses(api: Kubernetes) -> Reading[Mapping[str, Json]]:
 
 
 def _applies_since(cluster: FoundCluster, policy_created: datetime | None) -> datetime | None:
-    """Return the earliest time from which the policy can have applied to the cluster; None if unknown."""
+    """Return the earliest time from which the policy can have applied to the cluster; None if unknown.
+
+    That is when the cluster existed, the policy existed, and the operator had taken the cluster over. No run
+    can have been due before.
+    """
     cluster_created = cluster.declared_by.created if cluster.declared_by else None
     times = (annotated_time(cluster, "managed-since"), cluster_created, policy_created)
     return max((time for time in times if time), default=None)
@@ -243,7 +256,7 @@ def _expected_records(
     since: datetime | None,
     now: datetime,
 ) -> dict[Promise, PromiseRecord]:
-    """Return a record for each promise of the policy, even if no operator has written one.
+    """Return a record for each task that the policy schedules, even if no operator has written one.
 
     A missing due time is calculated from the schedule and the last success, or else from `since`, when the
     policy began to apply. That way, runs are reported as late even if no operator has ever run.
@@ -252,9 +265,11 @@ def _expected_records(
     records = {}
     for promise, schedule in promises(policy):
         status = statuses.get(promise.repository, {})
+        # Prunes and checks are recorded on the BackupRepository, all other tasks on the cluster.
         stored = records_of(status.get("promises")) if promise.kind in MAINTENANCE_KINDS else annotated
         record = stored.get(promise, PromiseRecord())
         if not annotated and promise.kind in {TaskKind.BACKUP, TaskKind.NATIVE}:
+            # Earlier releases wrote no records. Their backups must not be reported as missing.
             record = replace(record, stored_since=_last_success(promise.kind, cluster, status))
         if record.due is None and schedule and not awaits_first_backup(promise, cluster, policy, annotated):
             last = record.succeeded or _last_success(promise.kind, cluster, status) or since

@@ -26,7 +26,9 @@ def policy_in_effect(
 ) -> ClusterPolicy | None:
     """Return what the operator does for a cluster, or None if it does not manage the cluster.
 
-    `was_managed` says that the operator has managed the cluster, even if no annotation shows that any more.
+    `specs` are the BackupPolicies by name. A managed cluster that no longer names a policy gets a
+    placeholder, which reports that its backups have stopped. `was_managed` marks a cluster as managed even if
+    its annotation ``managed`` has gone too.
     """
     annotations = cluster.annotations
     policy = cluster_policy(specs, annotations, str(cluster.cluster))
@@ -58,6 +60,7 @@ def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCl
     triage = engine.info.capability(Capability.TRIAGE)
     heal = engine.info.capability(Capability.HEAL)
     if cluster.untriaged:
+        # `untriaged` is the reason why the engine cannot triage this particular cluster.
         triage = heal = Unsupported(cluster.untriaged)
     if isinstance(triage, Unsupported):
         policy = replace(policy, triage=None)

@@ -39,12 +39,18 @@ def policy_facts(
 
 
 def not_carried_out(code: str, text: str, command: str) -> Obstacle:
-    """Return the fact that something keeps a policy from being carried out."""
+    """Return the fact that something keeps a policy from being carried out.
+
+    `command` is suggested to the user as the next step.
+    """
     return Obstacle(POLICY, code, "policy is not carried out", text, command)
 
 
 def cluster_facts(cluster: FoundCluster, policy: ClusterPolicy, records: Records) -> Iterator[Fact]:
-    """Yield the facts in a cluster's records: the state of its tasks, and the open gaps of its backups."""
+    """Yield the facts in a cluster's records: the state of its tasks, and the open gaps of its backups.
+
+    A gap is data that a backup lacks. Each gap comes with the kubectl command that accepts it.
+    """
     owner = cluster.declared_by
     if not policy.active or owner is None:
         return
@@ -63,8 +69,8 @@ def cluster_facts(cluster: FoundCluster, policy: ClusterPolicy, records: Records
 def _ids_to_accept(gap: BackupGap, records: Records, policy: ClusterPolicy) -> Iterator[str]:
     """Yield the ids for the annotation ``accept-gaps`` that accepts `gap` and the gaps like it.
 
-    The ids that the annotation already accepts are repeated. It is overwritten, and no backup has stored
-    those acceptances in the repository yet.
+    The suggested command overwrites the annotation. So the ids that it already accepts are included: these
+    acceptances would be lost, because no backup has stored them in the repository yet.
     """
     for _, record in sorted(records.items()):
         for other in record.gaps:
@@ -110,6 +116,7 @@ def repository_facts(name: str, status: Json, records: Records) -> Iterator[Fact
         yield Damaged(name, f"it is damaged: {damage}", flags)
     shortage = status.get("shortage")
     if not shortage and status.get("lastFull"):
+        # The repository is full, and its last error says so.
         shortage = error
     if shortage:
         yield NearlyFull(name, shortage, f"--by-policy {flags}")
@@ -142,9 +149,13 @@ def unlisted_engine_fact(engine: str, why: str) -> Obstacle:
 
 
 def _promise_fact(promise: Promise, record: PromiseRecord, kubectl_target: str, flags: str) -> Promised:
-    """Return a record as a fact, with the command that best helps to investigate its last error."""
+    """Return a record as a fact, with the command that best helps to investigate its last error.
+
+    `kubectl_target` names the cluster or repository for kubectl, and `flags` name it for hasteward.
+    """
     error_source = record.error.partition(".")[0]
     if error_source in {"", "job", "operator"}:
+        # No run has reported an error, so look at the pods of the operator and its Jobs.
         command = SHOW_PODS
     elif promise.kind in {TaskKind.BACKUP, TaskKind.COPY}:
         command = f"hasteward doctor {flags}"

@@ -68,8 +68,10 @@ def awaits_first_backup(
 
 
 def is_missing(promise: Promise, records: Records) -> bool:
-    """Return whether a promised backup does not exist, or a promised copy does not although its source
-    does.
+    """Return whether the `records` show that a scheduled backup or copy is not in its repository.
+
+    It was never made, or has vanished. A copy counts as missing only if there is a backup to copy. Other
+    kinds of tasks store nothing, and are never missing.
     """
     if records.get(promise, PromiseRecord()).last_stored:
         return False
@@ -79,11 +81,12 @@ def is_missing(promise: Promise, records: Records) -> bool:
 
 
 def idle_records(records: Records, policy: ClusterPolicy | None) -> dict[Promise, PromiseRecord]:
-    """Return the records to keep even if their tasks are not scheduled, with nothing due or running in them.
+    """Return the records that must outlast their task's schedule, with their pending times cleared.
 
     While a policy is suspended or broken, all records are kept, because the usual duration and the last
-    failure count again afterwards. The same goes for the records of a repository, for which `policy` is None.
-    Otherwise only the gaps and baselines are needed, which a backup on request compares itself with.
+    failure count again afterwards. So are all records of a repository, for which `policy` is None. Otherwise
+    only the backup records with gaps or a baseline are kept: a user can still request a backup, which is
+    compared with them.
     """
     keeps_all = policy is None or bool(policy.gaps) or not policy.active
     dumped_to = policy.repositories if policy and policy.method is not Method.NATIVE else ()
@@ -97,7 +100,10 @@ def idle_records(records: Records, policy: ClusterPolicy | None) -> dict[Promise
 
 
 def triage_due(cluster: FoundCluster, policy: ClusterPolicy, now: datetime) -> datetime | None:
-    """Return the first scheduled time for which no triage is published, or None if none is scheduled."""
+    """Return when the triage after the last published one is due; None if no triage is scheduled.
+
+    A time in the past means that the published result is outdated.
+    """
     if not policy.active or not policy.triage:
         return None
     created = cluster.declared_by.created if cluster.declared_by else None

@@ -61,9 +61,10 @@ def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None)
 
 
 def _expected_ids(body: Json, location: str) -> tuple[str, ...]:
-    """Return the repository ids that are allowed at this location, or () if no id is recorded for it.
+    """Return the restic ids that the BackupRepository `body` may have, so that a replacement is noticed.
 
-    These are the id that the operator has read there, and the id that a person has accepted in its place.
+    These are the id that the operator has read at `location`, and the id that a person has accepted in its
+    place. If no id was read at this location yet, return (), which allows any id.
     """
     status = body.get("status") or {}
     if not status.get("repositoryId") or status.get("locationDigest") != digest(redact_location(location)):
@@ -88,7 +89,11 @@ def named_repository(body: Json, kubernetes: Kubernetes, access: Access) -> Name
 
 
 def _published_state(name: str, location: str, status: BackupRepositoryStatus) -> RepositoryData | None:
-    """Return the state that the operator has published, or None if the repository must be opened to tell."""
+    """Return the state that the operator has published, or None if the repository must be opened to tell.
+
+    If nothing is published and the repository is a path that this machine lacks, it cannot be opened either.
+    Its state is then "known".
+    """
     if status.ready is None:
         path = local_path(location)
         # Unlike `Path.exists`, `os.access` does not raise for a folder that we may not enter.
@@ -202,9 +207,7 @@ def _read_files(kubernetes: Kubernetes, secret: SecretRef | None, name: str, bac
 
 
 def _read_secret(kubernetes: Kubernetes, secret: SecretRef, hint: str) -> dict[str, str]:
-    """Return the values of a Secret, still in base64. `hint` is for the error if the Secret does not
-    exist.
-    """
+    """Return the values of a Secret, still in base64. If it is missing, raise ApiNotFound with `hint`."""
     try:
         data = kubernetes.get(SECRETS, secret.namespace, secret.name).get("data") or {}
     except ApiNotFound:

@@ -84,9 +84,7 @@ class PoliciesRequest:
         return PoliciesData(tuple(rows), problems=(*policies.broken, *problems))
 
     def _clusters(self, run: Execution) -> tuple[list[FoundCluster], list[str]]:
-        """Return the clusters of all engines, and a message for each engine that could not list its
-        clusters.
-        """
+        """Return the clusters of all engines, and a message for each engine whose listing has failed."""
         listed, unread = Search(self.access, self.namespace, self.options).all(run, discovering_engines(run))
         problems = [
             f"the clusters of {engine.info.name} are not known: {failure.reason}"

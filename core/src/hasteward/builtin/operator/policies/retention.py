@@ -17,9 +17,9 @@ def retentions(
 ) -> Iterator[ConfiguredRetention]:
     """Yield the retention of each cluster that has a BackupPolicy, and warn of invalid policies.
 
-    With `by_policy`, the retentions decide what is removed, so suspended and invalid clusters are left out.
-    Otherwise they only make a manual prune keep more, and a suspended policy still says what its owner wants
-    to keep.
+    With `by_policy` (``prune --by-policy``), the retentions decide what is removed, so suspended and invalid
+    clusters are left out. Otherwise they only make a manual prune keep more, and a suspended policy still
+    says what its owner wants to keep. `clusters` lists the clusters to consider.
     """
     policies = read_policies(run.kubernetes(access))
     for text in policies.broken:

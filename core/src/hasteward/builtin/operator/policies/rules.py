@@ -120,7 +120,7 @@ class Maintenance:
 
 @dataclass(frozen=True, slots=True)
 class PolicyGap:
-    """A reason why something that was asked for is not done at all."""
+    """A fault of a policy that stops a task from being scheduled at all. Unrelated to a `BackupGap`."""
 
     code: str
     text: str
@@ -131,9 +131,11 @@ class ClusterPolicy:
     """The policy of one cluster. None disables a schedule.
 
     `policy` is the name of the BackupPolicy. Backups are stored in `repositories`, and copied from the first
-    of them to `copy_to`; `upkeep` is for all of these. If `retention` is None, it is not known, and no backup
-    of the cluster may be removed. `problems` describe invalid values; those that end a protection are
-    also in `gaps`. `accepted` are the ids of the gaps of backups that a person has accepted.
+    of them to `copy_to`. `upkeep` has the check and prune schedules of all these repositories. If `retention`
+    is None, it is not known, and no backup of the cluster may be removed.
+
+    `problems` describe invalid values; a problem that stops a task altogether is also in `gaps`. `accepted`
+    has the ids from the annotation ``accept-gaps``, which are about data that backups lack.
     """
 
     policy: str
@@ -170,8 +172,9 @@ def cluster_policy(
 ) -> ClusterPolicy | None:
     """Combine a cluster's BackupPolicy with the annotations on its object, which override the policy.
 
-    Return None if the cluster names no policy or is excluded. `policies` are all BackupPolicies by name. The
-    values of ``H`` in schedules are derived from the name `cluster`.
+    Return None if the cluster names no policy or is excluded. `policies` are all BackupPolicies by name.
+    Invalid values raise nothing, and are listed in `problems`. An ``H`` in a schedule stands for a value
+    derived from the name `cluster`, so that not all clusters run at once.
     """
     reader = _AnnotationReader(annotations)
     name = policy_name(annotations)
@@ -225,8 +228,8 @@ def cluster_policy(
 def belongs_to(operator: str, labels: Mapping[str, str]) -> bool:
     """Return whether a BackupPolicy or BackupRepository with these labels is meant for an operator.
 
-    `operator` is the operator's namespace; "" matches everything. An object without the label is for all
-    operators.
+    If several operators are installed, the label ``operator`` assigns an object to the operator in that
+    namespace. An object without the label is for all. `operator` is our namespace; "" matches everything.
     """
     return not operator or labels.get(f"{PREFIX}operator", operator) == operator
 
@@ -321,7 +324,10 @@ class _AnnotationReader:
         return value
 
     def schedule(self, place: str, text: str, zone: str, name: str) -> Schedule | None:
-        """Parse a schedule. If it is invalid, add a problem that names its `place`, and return None."""
+        """Parse the cron schedule `text`. If it is invalid, add a problem and return None.
+
+        `place` names the annotation or field in that problem. The values of ``H`` are derived from `name`.
+        """
         try:
             return _parse_schedule(text, zone, name)
         except InvalidInput as error:
@@ -329,7 +335,10 @@ class _AnnotationReader:
             return None
 
     def find_misspelt(self) -> None:
-        """Add a problem for each unknown annotation that is similar to a known one."""
+        """Add a problem for each unknown annotation that is similar to a known one.
+
+        This also disables automatic repairs, because the annotation may have been meant to stop the operator.
+        """
         for key in self.values:
             meant = _intended_setting(key.removeprefix(PREFIX)) if key.startswith(PREFIX) else ""
             if meant:
@@ -456,7 +465,8 @@ def _accepted_gap_ids(reader: _AnnotationReader) -> tuple[str, ...]:
 def _maintenance(reader: _AnnotationReader, spec: PolicySpec, zone: str, repository: str) -> Maintenance:
     """Return when a repository is checked and pruned. An invalid schedule is disabled and reported as a gap.
 
-    ``H`` is derived from the repository's name, so all clusters of the policy get the same times.
+    An ``H`` in a schedule stands for a value derived from a name. Here that is the repository's name, so all
+    clusters of the policy get the same times.
     """
 
     def schedule(kind: str, text: str) -> Schedule | None:

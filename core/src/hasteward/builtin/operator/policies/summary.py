@@ -32,7 +32,7 @@ _COMMANDS = {
 
 
 def policies_for(run: Execution, access: Access, clusters: Sequence[FoundCluster]) -> Reading[Policies]:
-    """Read the BackupPolicies. If no cluster names one, they are not read, so that no privilege is needed."""
+    """Read the BackupPolicies, but only if a cluster names one, so that other users need no privilege."""
     if not any(cluster.annotation("policy") for cluster in clusters):
         return Absent("no cluster names a policy")
     # imports pydantic, which is slow and only needed for policies
@@ -102,7 +102,8 @@ def _with_times(data: ClusterPolicyData, cluster: FoundCluster) -> ClusterPolicy
 def _last_backup(cluster: FoundCluster) -> datetime | None:
     """Return the time of the cluster's last backup that is still in a repository of its policy.
 
-    The annotation ``last-backup`` counts only while every repository has its backup.
+    The annotation ``last-backup`` has the time of the last run, whose backup may have vanished since. So if
+    any repository lacks its backup, the newest time recorded for the other repositories is used.
     """
     records = cluster_records(cluster).items()
     stored_times = [record.last_stored for promise, record in records if promise.kind is TaskKind.BACKUP]

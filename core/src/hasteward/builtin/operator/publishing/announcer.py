@@ -103,7 +103,10 @@ def _event_for_reason(reason: Reason) -> EventText:
 
 
 def _may_be_transient(reason: Reason, now: datetime) -> bool:
-    """Whether a problem is too new to notify about: a retry is pending, or evidence has just gone missing."""
+    """Whether a problem may pass by itself, so that no notification should be sent yet.
+
+    That is so while a retry is pending, and for the time `PATIENCE` after something has become unknown.
+    """
     missing = reason.unread or reason.code == "health.unknown"
     return reason.retrying or (missing and now < reason.since + PATIENCE)
 
@@ -139,6 +142,11 @@ class Announcer:
         at_once: int = 8,
         messenger: Messenger | None = None,
     ) -> None:
+        """Start with nothing published.
+
+        `requests` builds the command lines that Events quote, and `reporter` is the operator's log. `at_once`
+        limits the parallel writes. Without a `messenger`, no notifications or pings are sent.
+        """
         self._api = api
         self._requests = requests
         self._events = events
@@ -147,7 +155,7 @@ class Announcer:
         self.at_once = at_once
         self._messenger = messenger
         self._known: frozenset[ClusterRef] = frozenset()
-        #: current problems, which were already published: of the policies of clusters, and all others
+        #: the problems already published, so that none is repeated: of the clusters' policies, and all others
         self._policy_problems: set[tuple[ClusterRef, str]] = set()
         self._problems: set[str] = set()
         #: the writes by their purpose and subject; the purpose ``status`` writes the subject's own object
@@ -176,12 +184,16 @@ class Announcer:
         self._not_repaired: dict[ClusterRef, str] = {}
         #: what dead runs have left on each cluster; its annotations may be older
         self._dead_runs: dict[ClusterRef, list[Fact]] = {}
+        # Start the metric that shows how long ago the leader has last made progress.
         metrics.stepped()
 
     # -- clusters ----------------------------------------------------------------------------------------
 
     def adopted(self, managed: ManagedCluster, since: datetime) -> None:
-        """Annotate a cluster's object as managed since `since`, unless it already has these annotations."""
+        """Annotate a cluster's object as managed since `since`, unless it already has these annotations.
+
+        The next leader needs that time to determine which scheduled tasks were missed.
+        """
         if managed.since is None or managed.found.annotations.get(f"{PREFIX}managed") != "true":
             changes = {"managed": "true", "managed-since": stamp(since.replace(microsecond=0))}
             self._annotate(managed.found, changes)
@@ -207,7 +219,11 @@ class Announcer:
     def update_clusters(
         self, managed: Mapping[ClusterRef, ManagedCluster], problems: Collection[str]
     ) -> None:
-        """Forget removed clusters, and publish the number of managed clusters and each new problem."""
+        """Forget removed clusters, and publish the number of managed clusters and each new problem.
+
+        `managed` are all clusters that are managed now. A problem of a cluster's policy becomes an Event.
+        `problems` are not about a single cluster, and are only logged.
+        """
         for cluster in self._known - managed.keys():
             self._forget_cluster(cluster)
         self._known = frozenset(managed)
@@ -248,7 +264,11 @@ class Announcer:
         managed: Mapping[ClusterRef, ManagedCluster],
         unlisted: Mapping[str, str],
     ) -> None:
-        """Set the BackupPolicies, whose status is updated by the next `flush`."""
+        """Set the BackupPolicies, whose status is updated by the next `flush`.
+
+        `policies` has each object by name, with the reason why it is invalid or "". `unlisted` says for each
+        failing engine why its clusters cannot be listed.
+        """
         self._policies = policies
         self._managed = managed
         self._policies_changed = True
@@ -276,7 +296,8 @@ class Announcer:
             if self._reasons:
                 used = {cluster, *policy.repositories, *policy.copy_to}
                 subjects_with_reasons[policy.policy] |= self._reasons.keys() & used
-        # the clusters that the operator cannot see may have any policy
+        # A cluster that the operator cannot see may have any policy. So its problems are shown on every
+        # policy, as are the operator's own (the subject "").
         unmanaged = self._reasons.keys() - self._managed.keys()
         unseen = {subject for subject in unmanaged if subject == "" or isinstance(subject, ClusterRef)}
         for name, (body, problem) in self._policies.items():
@@ -292,6 +313,7 @@ class Announcer:
             self._outbox.put(("policy", name), partial(self._write_policy, body, status))
 
     def _write_policy(self, body: Json, status: Json) -> None:
+        """Write the status of the BackupPolicy `body` if it has changed."""
         write_status(self._api, POLICIES, body, status)
         # the next status is compared with this one, even if the object has not been read again
         body["status"] = status
@@ -327,13 +349,19 @@ class Announcer:
         self._annotate(managed.found, changes | findings)
 
     def health(self, managed: ManagedCluster) -> list[Triaged]:
-        """Return the last triage result as a fact; none unless the policy keeps it up to date."""
+        """Return the last triage result as a list of one fact.
+
+        The list is empty if there is no result, or if no triages are scheduled and so it may be outdated.
+        """
         state, reason = self._last_triage(managed)
         is_current = managed.policy.active and managed.policy.triage and state in _TRIAGE_EVENTS
         return [Triaged(state, reason, managed.found.cluster.flags)] if is_current else []
 
     def update_dead_runs(self, managed: ManagedCluster, dead_runs: DeadRuns) -> None:
-        """Record what dead runs have left on a cluster, and update its annotations if they differ."""
+        """Record what dead runs have left on a cluster, and update its annotations if they differ.
+
+        A run that was killed can leave an unfinished repair, disabled failover or a scratch cluster.
+        """
         cluster = managed.found.cluster
         facts = dead_runs.facts(managed.found, cluster.flags)
         has_changed = facts != self.dead_run_facts(managed)
@@ -344,7 +372,7 @@ class Announcer:
             self._annotate(managed.found, dead_runs.annotations)
 
     def dead_run_facts(self, managed: ManagedCluster) -> list[Fact]:
-        """Return what dead runs have left on a cluster.
+        """Return what killed runs have left on a cluster, such as an unfinished repair.
 
         Until this leader has read the journal and the Leases, the previous leader's annotations are used.
         """
@@ -385,7 +413,11 @@ class Announcer:
     # -- promises ----------------------------------------------------------------------------------------
 
     def recorded(self, managed: ManagedCluster, records: Records, reasons: Collection[Reason]) -> None:
-        """Publish a cluster's promise records as an annotation, and its overdue backup as a metric."""
+        """Publish the records of a cluster's scheduled tasks as an annotation, if they have changed.
+
+        Also set the metric for an overdue backup, from the records and from the `reasons` why the cluster
+        needs attention.
+        """
         cluster = managed.found.cluster
         text = annotation_of(records, str(cluster))
         version = managed.found.declared_by.version if managed.found.declared_by else ""
@@ -400,14 +432,17 @@ class Announcer:
         self._metrics.backup_due(cluster, _backup_overdue_since(records, reasons))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
-        """Whether the object of a cluster shows the records that were published last."""
+        """Whether the object of a cluster shows the records that were published last.
+
+        If not, the write is still pending, or somebody has changed the annotation.
+        """
         text, _ = self._recorded.get(managed.found.cluster, ("", ""))
         return text == managed.found.annotations.get(PREFIX + ANNOTATION, "[]")
 
     def judged(
         self, subject: Subject, about: ClusterObject | None, reasons: Iterable[Reason], now: datetime
     ) -> None:
-        """Publish why a subject needs attention: as Events, policy status, metrics and notifications.
+        """Publish why a cluster or repository needs attention: as Events, status, metrics and messages.
 
         `reasons` replace the earlier reasons; a reason that persists keeps its start time. `about` is the
         subject's Kubernetes object, if it has one.
@@ -418,6 +453,7 @@ class Announcer:
             # Unreadable evidence stays the same reason, even if the text of the error changes.
             item = reason.summary if reason.unread else reason.item
             key: tuple[str, ...] = reason.about, reason.repository, reason.code, item
+            # Events expire, so they are repeated at intervals. For a new reason, the Event is due at once.
             previous, last_event = before.get(key, _PublishedReason(reason, last_event=now - _EVENT_INTERVAL))
             # `triaged` writes the Events about health.
             has_event = breaks_promise(reason) or reason.about == SPACE or reason.code in _DEAD_RUN_EVENTS
@@ -449,6 +485,7 @@ class Announcer:
             reason for reason in reasons if reason.about != HEALTH and not _may_be_transient(reason, now)
         )
         parts = [reason_part(subject, reason) for reason in others]
+        # The ids of accepted gaps are passed so that these are reported as accepted, and not as fixed.
         messenger.update(subject, "promises", parts, policies, (*accepted, *self._accepted.get(subject, ())))
 
     def policies_of(self, subject: Subject) -> set[str]:
@@ -468,7 +505,10 @@ class Announcer:
         return {policy.policy for policy in policies if policy.active}
 
     def _ping(self, task: Task, suffix: str) -> None:
-        """Ping the monitor if the task is a scheduled backup. `suffix` is ``/start``, "" or ``/fail``."""
+        """Report a scheduled backup to the external monitoring service. Other tasks are ignored.
+
+        `suffix` is appended to the URL: ``/start`` at the start, "" for success, or ``/fail``.
+        """
         if not self._messenger or not task.cluster:
             return
         if managed := self._managed.get(task.cluster):
@@ -543,7 +583,10 @@ class Announcer:
         self._annotate(managed.found, {RECENT: recent or None, DAYS: days or None})
 
     def _backup_history(self, discovered: FoundCluster) -> tuple[str, str]:
-        """Return the annotations `RECENT` and `DAYS`: from memory, because the object may be outdated."""
+        """Return the values of the annotations that list a cluster's recent backups and their days.
+
+        The values that this leader has set last are preferred, because the object may not show them yet.
+        """
         if discovered.cluster in self._recent:
             return self._recent[discovered.cluster]
         return discovered.annotation(RECENT), discovered.annotation(DAYS)
@@ -584,16 +627,17 @@ class Announcer:
     # -- writing -----------------------------------------------------------------------------------------
 
     def write_later(self, purpose: str, subject: Subject, act: Callable[[], None]) -> None:
-        """Queue a write, which `flush` retries until it raises no Api* error.
+        """Queue the API write `act`, which `flush` calls and retries until it raises no Api* error.
 
         A later write with the same purpose and subject replaces it.
         """
         self._outbox.put((purpose, subject), act)
 
     def flush(self, now: datetime, proceed: Callable[[], bool]) -> list[Subject]:
-        """Write to objects, a few at a time, as long as `proceed` returns true. This completes a step.
+        """Send the queued writes, a few at a time, at the end of a step of the controller.
 
-        Returns the subjects for which `unwritten` has changed.
+        When `proceed` returns false, the rest stays queued. Return the clusters and repositories whose status
+        write has begun or ceased to fail.
         """
         if self._policies_changed:
             self._policies_changed = False
@@ -613,7 +657,7 @@ class Announcer:
         self.event(managed.found.cluster, managed.found.declared_by, event)
 
     def event(self, subject: Subject, about: ClusterObject | None, event: EventText) -> None:
-        """Log an Event, and write it if the subject has an object."""
+        """Log an Event, and write it to the subject's Kubernetes object `about`, unless that is None."""
         text = f"{subject}: {event.message}"
         self._reporter.emit(Warned(event.reason, text) if event.warning else StepDone(event.reason, text))
         if about:

@@ -27,7 +27,7 @@ class EventWriter:
         self._api = api
         self._clock = clock
         self._instance = instance
-        # the operator may not get single objects of these kinds
+        #: the kind of each resource; ours are preset, because the operator may not get such objects to ask
         self._kinds: dict[Resource, str] = {REPOSITORIES: "BackupRepository", **OBJECTS}
 
     def record(self, about: ClusterObject, reason: str, message: str, *, warning: bool = False) -> None:
@@ -70,6 +70,7 @@ class EventWriter:
             return
 
     def _increase_count(self, namespace: str, name: str, now: str) -> None:
+        """Record that an Event has occurred again. Raises ApiConflict if it was changed meanwhile."""
         existing = self._api.get(EVENTS, namespace, name)
         count = existing.get("count")
         change = {
@@ -80,6 +81,7 @@ class EventWriter:
         self._api.patch(EVENTS, namespace, name, change)
 
     def _new_event_body(self, about: ClusterObject, namespace: str, name: str, now: str) -> Json:
+        """Return the manifest of an Event on the object `about`, without its type, reason and message."""
         resource = about.resource
         return {
             "apiVersion": "v1",

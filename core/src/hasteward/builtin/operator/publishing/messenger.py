@@ -46,9 +46,14 @@ class Messenger:
     def __init__(
         self, folder: Path, clock: Clock, warn: Callable[[str], None], plugins: Plugins | None = None
     ) -> None:
+        """Start the threads that send notifications and pings.
+
+        `folder` holds the files with the URLs. `warn` is called with the message of each failure.
+        """
         self._folder = folder
         self._warn = warn
         self._plugins = plugins or built_in()
+        # Fail at once if notifications are configured, but no plugin can send them.
         for file in folder.glob("*notify"):
             require_sender(self._plugins, str(file))
         self._clock = clock
@@ -80,11 +85,14 @@ class Messenger:
         policies: Collection[str],
         accepted: Collection[str] = (),
     ) -> None:
-        """Set the current problems of one aspect of a subject, and report the earlier problems as resolved.
+        """Set the problems of a cluster or repository, and report those that have gone as resolved.
 
-        Empty `policies` mean that the subject is no longer managed. Then a problem that disappears is not
-        reported as resolved, and a problem that remains concerns the same policies as before. `accepted` are
-        the ids of the subject's accepted gaps.
+        `failing` replaces the earlier problems of the same `aspect`, which is health or promises. `policies`
+        name the BackupPolicies whose URLs are notified. A gap whose id is in `accepted` is reported as
+        accepted instead of resolved.
+
+        Without `policies`, the subject is no longer managed. Then a problem that disappears is dropped
+        silently, and a problem that remains goes to the same URLs as before.
         """
         failing_keys = {part.key for part in failing}
         with self._lock:
@@ -114,7 +122,11 @@ class Messenger:
             self._failing.clear()
 
     def backup(self, task: Task, policy: str, ending: str) -> None:
-        """Queue a ping if the task is a scheduled backup. `ending` is ``/start``, "" or ``/fail``."""
+        """Queue a ping to the monitoring URLs of `policy`, if the task is a scheduled backup.
+
+        A task with an `owner` was requested by a user, and is not scheduled. `ending` is appended to the URL:
+        ``/start`` at the start, "" for success, or ``/fail``.
+        """
         if task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} and not task.owner:
             self._pings.append((task, policy, ending))
 
@@ -159,7 +171,9 @@ class Messenger:
     def _notify_url(self, url: str, news: NotificationState, parts: Sequence[RunPart]) -> None:
         """Send one message to a URL if `parts` have changed or a reminder is due.
 
-        `news` is the URL's state so far. A message that fails stays pending, unless it was sent in part.
+        `parts` are the current problems, recoveries and notices. `news` has what the URL's recipients already
+        know, and in `untold` what is still to be sent. A failed message stays pending, unless some recipients
+        have got it: a retry would reach them again.
         """
         now = self._clock.now()
         failing = [part for part in parts if part.is_alarm]
@@ -186,7 +200,7 @@ class Messenger:
             self._warn(error.message)
 
     def _read_lines(self, name: str) -> list[str]:
-        """Return the lines of a file, without comments; none if it does not exist."""
+        """Return the lines of the URL file `name` without comments, or [] if there is no such file."""
         if "/" in name or not name.isprintable():  # an annotation can name any policy
             return []
         try:

@@ -37,7 +37,10 @@ class Outbox(Generic[KeyT]):
         self.failures: dict[KeyT, WriteFailure] = {}
 
     def put(self, key: KeyT, write: Callable[[], None]) -> None:
-        """Queue or replace a key's write, which may raise the Api* errors. A retry delay stays in force."""
+        """Queue `write`, replacing the pending write with the same key. It may raise the Api* errors.
+
+        If the replaced write has failed, the new write still waits for the time of the retry.
+        """
         if key in self._delayed:
             self._delayed[key] = write
         else:
@@ -76,6 +79,7 @@ class Outbox(Generic[KeyT]):
 
 
 def _try_write(write: Callable[[], None]) -> HastewardError | None:
+    """Call `write` and return its error, or None, so that a failure does not stop the rest of a batch."""
     try:
         write()
     except HastewardError as error:

@@ -93,7 +93,10 @@ def damage_status(damage: str, at: datetime) -> Json:
 
 
 def write_status(api: Kubernetes, resource: Resource, body: Json, status: Json) -> None:
-    """Write these fields of the status if they have changed. Raises the Api* errors."""
+    """Patch the fields in `status` into the status of the object `body`, unless it has them already.
+
+    Raises the Api* errors.
+    """
     if status.items() <= (body.get("status") or {}).items():
         return
     # the object was deleted, or an old definition without a status is installed
@@ -102,7 +105,10 @@ def write_status(api: Kubernetes, resource: Resource, body: Json, status: Json) 
 
 
 def _ready_fields(body: Json, problem: str, now: datetime) -> Json:
-    """Return the status fields that both kinds have: the condition Ready, and ``observedGeneration``."""
+    """Return the condition Ready and ``observedGeneration`` for a BackupPolicy or BackupRepository.
+
+    The object `body` is ready if `problem` is "".
+    """
     generation = body["metadata"].get("generation")
     observed = {} if generation is None else {"observedGeneration": generation}
     return {"conditions": [_true_unless_problem(body, "Ready", "Failed", problem, now)], **observed}
@@ -114,7 +120,10 @@ def _true_unless_problem(body: Json, name: str, reason: str, problem: str, now: 
 
 
 def condition(body: Json, name: str, reason: str, message: str, now: datetime, *, true: bool) -> Json:
-    """Return a status condition. It keeps the object's ``lastTransitionTime`` unless `true` has changed."""
+    """Return the Kubernetes condition `name` for the object `body`, with `true` as its status.
+
+    If the object already has the condition with that status, its ``lastTransitionTime`` is kept.
+    """
     status = str(true)
     conditions: list[Json] = (body.get("status") or {}).get("conditions") or []
     since = [

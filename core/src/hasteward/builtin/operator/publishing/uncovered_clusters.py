@@ -29,9 +29,11 @@ class UncoveredClusters:
     def new(
         self, uncovered: Iterable[FoundCluster], policies: Collection[Json], now: datetime
     ) -> list[FoundCluster]:
-        """Return the uncovered clusters to report now. Each cluster is returned only once.
+        """Return the clusters without a policy that should be reported now, each only once.
 
-        Users get `_TIME_TO_ASSIGN` to assign a policy, after creating the cluster or the first policy.
+        Users get `_TIME_TO_ASSIGN` to assign a policy, after creating the cluster or the first policy. A
+        cluster counts as reported if it was created by `notified_until`. That time is also read from the
+        status of the BackupPolicies in `policies`, so that it survives a restart.
         """
         cutoff = now - _TIME_TO_ASSIGN
         policy_creations = (

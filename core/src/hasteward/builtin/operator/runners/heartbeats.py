@@ -32,8 +32,8 @@ class Heartbeats:
     def beat(self, running: Collection[Task]) -> bool:
         """Send a heartbeat for the tasks that run here, and observe the heartbeats of all tasks.
 
-        Return True if `is_dead` has found a task alive since the last beat, so that the caller should ask
-        again. Never raises.
+        Return True if the controller should be woken: since the last beat, `is_dead` was asked about a task
+        that another replica still ran, and the answer may have changed. Never raises.
         """
         should_ask_again = self._is_waiting_for_replica
         self._is_waiting_for_replica = False
@@ -45,7 +45,10 @@ class Heartbeats:
         return should_ask_again
 
     def _count_silent_beats(self) -> None:
-        """Count for each task's object in how many consecutive beats its version has not changed."""
+        """Count for each task's object in how many consecutive beats its version has not changed.
+
+        Each heartbeat changes the version, so a high count means that the task's replica has died.
+        """
         versions = {}
         for name, version in self._records.versions().items():
             previous_version, silent_beats = self._versions.get(name, ("", 0))
@@ -54,7 +57,10 @@ class Heartbeats:
         self._versions = versions
 
     def is_dead(self, task: Task) -> bool:
-        """Whether the replica that runs a task has died, judging by its missing heartbeats."""
+        """Whether the replica that runs a task has died, judging by its missing heartbeats.
+
+        If not, the next `beat` has the controller woken, so that it asks again.
+        """
         _, silent_beats = self._versions.get(task.name, ("", 0))
         if silent_beats >= _SILENT_BEATS:
             return True

@@ -72,9 +72,9 @@ class JobSettings:
     annotations: Mapping[str, str] = field(default_factory=dict)
 
     def like(self, pod: Json) -> JobSettings:
-        """Return these settings with a pod's user, node selector, tolerations and pull secrets.
+        """Return these settings, adapted so that Jobs run like the operator's own `pod`.
 
-        The pod's image is used only if no image is set.
+        Its user, node selector, tolerations and pull secrets are taken over, and its image if none is set.
         """
         spec = pod["spec"]
         container = main_container(pod)

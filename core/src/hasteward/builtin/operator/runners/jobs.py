@@ -37,14 +37,15 @@ JOBS = Resource("batch", "v1", "jobs")
 
 
 class JobRunner:
-    """Implements `hasteward.builtin.operator.runners.protocol.Runner`. `api` may use a cache.
-
-    With a `clock`, a Job whose pod cannot start is ended, because Kubernetes would let it wait for ever.
-    """
+    """Runs tasks as Kubernetes Jobs. Implements `Runner`; `api` may use a cache."""
 
     def __init__(
         self, api: Kubernetes, requests: TaskCommands, settings: JobSettings, clock: Clock | None = None
     ) -> None:
+        """Set up the runner. `requests` builds the command line of each task.
+
+        With a `clock`, a Job whose pod cannot start is ended; Kubernetes would let it wait for ever.
+        """
         self._api = api
         self._requests = requests
         self._settings = settings
@@ -68,7 +69,10 @@ class JobRunner:
         return self._records.create(task, command, body)
 
     def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
-        """Return the tasks that have a Job, limited to `names` if given. Raises the Api* errors."""
+        """Return the tasks that have a Job, each with its outcome or None while it runs.
+
+        `names` limits the tasks. Raises the Api* errors.
+        """
         return {record.task: record.outcome or self._outcome(record) for record in self._records.read(names)}
 
     def mark_published(self, task: Task) -> None:
@@ -85,9 +89,10 @@ class JobRunner:
     def _with_listing_shortcuts(self, task: Task, cluster: FoundCluster | None) -> Task:
         """Return the task with values that save its Job from listing the repository, where that is safe.
 
-        A Job has no cache, and would fetch every snapshot to compare its backup or to find a manifest. So a
-        backup gets its usual size and baseline. While the repository is known to be damaged, such hints are
-        withheld, so that the Job lists it and warns about the damage.
+        A Job has no cache, so a listing fetches every snapshot. A backup avoids that if it is given the usual
+        size and the baseline to compare itself with. A restore avoids it with the id of its manifest, which
+        the task already has. While the repository is known to be damaged, these values are withheld or
+        removed, so that the Job lists it and warns about the damage.
         """
         if task.values.get("manifest") and self._is_damaged(task.repository):
             return replace(task, values={**task.values, "manifest": None})
@@ -147,7 +152,8 @@ class JobRunner:
             return None
         why, now = stuck
         summary = Summary(str(record.task.kind), "", ExitCode.DEPENDENCY, now, now, "job.pending", why)
-        # if this fails, the Job may still start; the Lease and restic's locks then keep it apart from others
+        # A deadline of one second makes Kubernetes end the Job. If the patch fails, the Job may still start;
+        # the Lease and restic's locks then keep it apart from other runs.
         with contextlib.suppress(HastewardError):
             self._records.save_result(record.task, summary, {"spec": {"activeDeadlineSeconds": 1}})
         return summary

@@ -78,7 +78,10 @@ class PendingJobs:
         return "; ".join(dict.fromkeys(reasons)) or "Kubernetes gives no reason"
 
     def _waits_for_busy_volume(self, waiting: Sequence[Json]) -> bool:
-        """Whether a waiting pod needs a PVC that the pod of another Job is using on another node."""
+        """Whether a waiting pod needs a PVC that the pod of another Job is using on another node.
+
+        Such a pod is not stuck: it can start when the other Job has ended.
+        """
         needed = [mount for mount in _pvc_mounts(waiting) if mount.node]
         if not needed:
             return False

@@ -57,6 +57,7 @@ class TaskRecords:
     """
 
     def __init__(self, api: Kubernetes, resource: Resource, namespace: str, limits: HistoryLimits) -> None:
+        """Keep the tasks as objects of `resource`: Jobs or ConfigMaps. `limits` bound their history."""
         self._api = api
         self._resource = resource
         self._namespace = namespace
@@ -69,7 +70,11 @@ class TaskRecords:
     def create(
         self, task: Task, command: Sequence[str], body: Mapping[str, Any], *, replica: str = ""
     ) -> bool:
-        """Create the object of a task; False if it exists. `replica` is set if this process runs the task."""
+        """Create the Job or ConfigMap of a task from the manifest `body`. Return False if it exists.
+
+        The object is named after the task, so a task can be started only once. `replica` is the id of this
+        process if it runs the task itself.
+        """
         annotations = _encode_task(task)
         annotations[f"{PREFIX}command"] = shlex.join(command)
         if replica:
@@ -115,7 +120,10 @@ class TaskRecords:
                 yield self._api.get(self._resource, self._namespace, name)
 
     def owns(self, replica: str, task: Task) -> bool:
-        """Whether this replica has created the object of a task that has not ended."""
+        """Whether `replica` has created the task's object, and no outcome is published on it yet.
+
+        This tells whether a request to create the object has succeeded although its response was lost.
+        """
         for body in self._list_uncached():
             if body["metadata"]["name"] == task.name:
                 return _annotation(body, _REPLICA) == replica and _published_outcome(body) is None
@@ -151,7 +159,10 @@ class TaskRecords:
             self._api.patch(self._resource, self._namespace, task.name, change)
 
     def clean(self, last: Task) -> None:
-        """Remove the records that exceed the limits from the series of the task that has just ended."""
+        """Remove the old records that exceed the history limits, in the series of the ended task `last`.
+
+        The newest record always stays, because it shows that its scheduled time was handled.
+        """
         has_succeeded = self._series[last.series]
         newest_first = sorted(has_succeeded, key=lambda task: task.due, reverse=True)
         succeeded = [task for task in newest_first if has_succeeded[task]]
@@ -187,7 +198,7 @@ def labels_of(task: Task) -> dict[str, str]:
 
 
 def outcome_of(summary: Summary) -> Outcome:
-    """Convert the summary of a run."""
+    """Convert the summary that a run has reported to the outcome of its task."""
     return Outcome(
         summary.status,
         summary.begun,
@@ -239,6 +250,6 @@ def _decode_task(body: Json) -> Task | None:
 
 
 def _published_outcome(body: Json) -> Outcome | None:
-    """Return the published outcome, if any."""
+    """Return the outcome on a task's Job or ConfigMap; None until an operator has published it."""
     summary = parse(_annotation(body, _SUMMARY))
     return replace(outcome_of(summary), published=True) if summary else None

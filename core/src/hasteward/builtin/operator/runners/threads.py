@@ -39,16 +39,11 @@ class _SecretCollector(Recorder):
     """Only collects the secrets of a run, which `clean` removes from texts."""
 
     def emit(self, event: Event) -> None:
-        """Ignore the event."""
+        """Ignore the event: this recorder only collects secrets, and keeps no log."""
 
 
 class InsideRunner:
-    """Implements `hasteward.builtin.operator.runners.protocol.Runner`. `api` may use a cache; the tasks use
-    `world`.
-
-    `notify` is called after each task, in its thread, and while another replica runs tasks. `log` gets the
-    warnings of a task, which has no log of its own.
-    """
+    """Runs tasks in threads of the operator, and records them as ConfigMaps. Implements `Runner`."""
 
     def __init__(
         self,
@@ -61,6 +56,12 @@ class InsideRunner:
         notify: Callable[[], None],
         log: Callable[[Warned], None] = lambda _: None,
     ) -> None:
+        """Set up the runner, and start sending heartbeats.
+
+        `api` is for the ConfigMaps and may use a cache; the tasks themselves use `world`. `requests` builds
+        the command of each task. `notify` wakes the controller: after each task, in the task's thread, and
+        while another replica runs tasks. `log` gets the warnings of a task, which has no log of its own.
+        """
         self._requests = requests
         self._world = world
         self._notify = notify
@@ -128,7 +129,10 @@ class InsideRunner:
             thread.join(max(0.0, until - self._clock.monotonic()))
 
     def close(self) -> None:
-        """Stop the heartbeats. Waits for running tasks, which another replica would take for dead."""
+        """Wait for the running tasks, and then stop the heartbeats.
+
+        Without heartbeats, another replica would take a running task for dead.
+        """
         for thread in list(self._threads.values()):
             thread.join()
         self._stop_beating()
@@ -181,7 +185,10 @@ class InsideRunner:
         self._notify()
 
     def _save_result(self, task: Task, summary: Summary) -> None:
-        """Save a result, in case this replica stops, or is no longer the leader, before it publishes it."""
+        """Save a task's result in its ConfigMap, so that another leader could publish it.
+
+        If that fails, it is tried again with the next heartbeat.
+        """
         try:
             self._records.save_result(task, summary)
         except ApiNotFound:

@@ -17,7 +17,10 @@ REPOSITORY_GONE_CODES = frozenset({RepositoryMissing.code, "repository.changed"}
 
 
 def census_of(task: Task, outcome: Outcome) -> Census | None:
-    """Return the census of a STATS task, which is empty if the repository is gone; None if there is none."""
+    """Return which clusters have backups in a repository, as a STATS task has reported it.
+
+    The census is empty if the repository is gone. Return None for other tasks, and if none was reported.
+    """
     if task.kind is not TaskKind.STATS:
         return None
     if outcome.error in REPOSITORY_GONE_CODES:
@@ -30,11 +33,15 @@ class Censuses:
 
     def __init__(self) -> None:
         self._last: dict[str, Census] = {}
-        #: for `hasteward.scheduling.census.reconcile`, by repository
+        #: by repository, the time of the last census or of a later prune that may have removed backups
         self.previous: dict[str, datetime] = {}
 
     def ended(self, task: Task, outcome: Outcome) -> None:
-        """Note a census, or a prune that may have removed all backups of the last census."""
+        """Remember the census of a STATS task, or the time of a prune that may have removed backups.
+
+        The next census must find a backup from before the time in `previous`, or the cluster's backups count
+        as vanished. A prune moves that time forward, so that its removals raise no alarm.
+        """
         if census := census_of(task, outcome):
             self._last[task.repository] = census
             self.previous[task.repository] = census.time

@@ -106,9 +106,9 @@ class Ledger:
         self._begun[task.series] = now
 
     def missed(self, task: Task, outcome: Outcome) -> bool:
-        """Whether a successful task fulfils a promise that is still recorded as due.
+        """Whether a task has succeeded, although this leader's record still shows it as due.
 
-        This happens if another leader started and published the task without this leader seeing it.
+        This happens if another leader started and published the task. Its outcome must then be recorded here.
         """
         record = self._records.get(task.subject, {}).get(task.promise)
         if not outcome.is_done or record is None or record.due is None or record.error:
@@ -119,13 +119,15 @@ class Ledger:
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> bool:
         """Record the outcome of a task.
 
-        Return False if the task is not about a promise, or the record already has this or a later success.
+        Return whether a record has got a new outcome. It has not for repairs and STATS, which have no
+        records, for an unmanaged cluster, or if the record already has this or a later success.
         """
         begun = self._begun.pop(task.series, outcome.begun)
         if task.kind is TaskKind.STATS and not outcome.published:
             self._apply_census(task.repository, census_of(task, outcome))
         self._censuses.ended(task, outcome)
         if task.cluster in self.unseen:
+            # The cluster cannot be listed now. `review` applies the outcome when it is back.
             self._unapplied.setdefault(task.subject, []).append((task, outcome))
         if task.kind in {TaskKind.REPAIR, TaskKind.STATS}:
             return False
@@ -146,6 +148,7 @@ class Ledger:
         next_due = _next_scheduled(schedules, task.due)
         self.mark(task.subject)
         if outcome.published and record.succeeded and ended <= record.succeeded <= now:
+            # The outcome comes from the history, and the record has this or a later success.
             is_settled = not record.error and task.series not in self._queue
             if outcome.is_done and ended == record.succeeded and is_settled:
                 # The promise counted as due while we waited to start a task that another leader had run.
@@ -169,8 +172,9 @@ class Ledger:
     def _apply_census(self, repository: str, census: Census | None) -> None:
         """Correct the records of backups and copies by what a repository really holds.
 
+        `census` says which clusters have backups there; it is None if the STATS task has reported none.
         Backups that have vanished are removed from the annotations. Clusters that lack a backup are marked
-        for review, even if the STATS task has returned no `census`.
+        for review in either case.
         """
         previous = self._censuses.previous.get(repository)
         running = {(task.cluster, task.promise) for task in self._queue.running}
@@ -193,11 +197,15 @@ class Ledger:
                 if records[promise] != before or is_missing(promise, records):
                     self.mark(cluster)
                 if census and len(records[promise].gaps) > len(before.gaps):
+                    # The new gap says that backups have vanished.
                     span = census.span_of(str(cluster))
                     self._announcer.vanished(managed, repository, before=span.oldest if span else census.time)
 
     def queue_missing(self, now: datetime) -> None:
-        """Queue the backups and copies that marked clusters lack, without waiting for their schedules."""
+        """Queue the backups and copies that clusters lack, without waiting for their schedules.
+
+        Only the clusters that are marked for the next review are considered.
+        """
         # the records of a cluster with unapplied outcomes are outdated until the review
         clusters = self.managed.keys() & (self._marked - self._unapplied.keys())
         for cluster in sorted(clusters, key=str):
@@ -249,7 +257,10 @@ class Ledger:
         return declared.created if declared else None
 
     def review_engines(self, failures: Mapping[str, str], now: datetime) -> None:
-        """Publish why the clusters of these engines cannot be listed."""
+        """Publish why engines cannot list their clusters, as problems of the operator (the subject "").
+
+        `failures` has the reason by the engine's name.
+        """
         facts = (unlisted_engine_fact(engine, why) for engine, why in failures.items())
         self._announcer.judged("", None, attention_reasons(facts, now), now)
 
@@ -273,7 +284,10 @@ class Ledger:
             self._announcer.judged(subject, None, attention_reasons(unseen, now), now)
 
     def _review_subject(self, subject: Subject, now: datetime) -> None:
-        """Update and publish a subject's records and problems, and schedule its next review."""
+        """Update and publish the records and problems of a cluster, or of a repository given by name.
+
+        The next review is scheduled for when a task would be late, or soon while there are problems.
+        """
         managed = None if isinstance(subject, str) else self.managed[subject]
         before = self._records_of(subject)
         promised = self._schedules_by_promise(subject)
@@ -349,6 +363,7 @@ class Ledger:
             due = self._restore_grace_end(cluster, promise, now) or min(due or this_second, this_second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
+        # A backup that has only reported a gap is saved, and is not repeated.
         if series not in self._queue and record.error not in SAVED_WITH_GAP:
             # The queue delays the task after a failure. A later minute gives the task a new name.
             self._queue.put(Task(promise.kind, now + _AGAIN, cluster, promise.repository, promise.target))
@@ -384,7 +399,7 @@ class Ledger:
         return promised
 
     def _awaits_backup(self, subject: Subject, promise: Promise) -> bool:
-        """Whether the promise cannot be kept before the cluster has its first backup."""
+        """Whether the task is a restore test that must wait for the cluster's first backup."""
         managed = self.managed.get(subject) if isinstance(subject, ClusterRef) else None
         return managed is not None and awaits_first_backup(
             promise, managed.found, managed.policy, self._records_of(subject)
@@ -403,7 +418,8 @@ class Ledger:
 def _after_write(record: PromiseRecord, outcome: Outcome, managed: ManagedCluster) -> PromiseRecord:
     """Return the record with the gaps and the baseline of a new backup or copy.
 
-    An open gap about vanished backups is kept, because only the operator knows of it, and not the run.
+    The gaps that the run has reported replace the earlier gaps. Only an open gap about vanished backups is
+    kept, because the run does not know of it. The baseline is what the next backup is compared with.
     """
     record = replace(record, stored_since=record.stored_since or outcome.ended.replace(microsecond=0))
     if not outcome.facts:

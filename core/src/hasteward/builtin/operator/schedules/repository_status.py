@@ -40,13 +40,15 @@ class Repositories:
     """Keeps the status of the BackupRepositories up to date.
 
     A STATS task is scheduled for each repository every hour, after it was created or changed, after its first
-    backup, after a prune, and when space runs short. In between, new backups are added to the totals.
-
-    `cached` is used to read the objects, and `api` to write them. What this leader has set in a status counts
-    even if it could not be written. `operator` is the operator's own namespace.
+    backup, after a prune, and when space runs short. In between, new backups are added to the totals. What
+    this leader has set in a status counts even if it could not be written.
     """
 
     def __init__(self, cached: Kubernetes, api: Kubernetes, metrics: Metrics, operator: str = "") -> None:
+        """Read the BackupRepositories through `cached`, and write their status through `api`.
+
+        `operator` is this operator's namespace. Repositories labelled for another operator are ignored.
+        """
         self._operator_namespace = operator
         self._cached = cached
         self._api = api
@@ -80,7 +82,10 @@ class Repositories:
         return ClusterObject(REPOSITORIES, "", name, str(body["metadata"].get("uid") or "")) if body else None
 
     def restore(self, tasks: Iterable[Task]) -> None:
-        """Remember when each repository's last STATS was due. Pass the history before the first `refresh`."""
+        """Take from `tasks` when each repository's last STATS task was due.
+
+        Pass the history before the first `refresh`, so that a new leader continues the hourly schedule.
+        """
         for task in tasks:
             if task.kind is TaskKind.STATS:
                 self._last_stats_due[task.repository] = max(
@@ -150,7 +155,11 @@ class Repositories:
         return tasks
 
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> None:
-        """Update the status of a task's repository with what the outcome shows."""
+        """Update the status of a task's repository with what the outcome shows.
+
+        An outcome that is already `published` comes from the history. Only the damage is taken from it, so
+        that its backup is not counted twice.
+        """
         name = task.target or task.repository
         if name not in self._bodies:
             return
@@ -200,11 +209,14 @@ class Repositories:
             )
 
     def _record_stats(self, task: Task, outcome: Outcome, now: datetime) -> None:
-        """Record the repository's id, which later runs check. After a slow STATS, postpone the next."""
+        """Store the repository's id from a STATS task, so that later runs notice a replaced repository.
+
+        After a slow STATS, the next is postponed, unless one is about to run anyway.
+        """
         name = task.repository
         facts = outcome.facts
         self.restore([task])
-        # the id is incomplete if a short password occurs in it
+        # A short password that happens to occur in the id is redacted from it. Such an id is useless.
         if re.fullmatch("[0-9a-f]{64}", str(facts.get("id"))):
             self.update(
                 name, {"repositoryId": facts["id"], "locationDigest": facts.get("locationDigest", "")}
@@ -287,6 +299,7 @@ class Repositories:
         return f"it is full: {shortage or 'the last write has found no room'}" if last_full else ""
 
     def _update_metrics(self, name: str, status: Json) -> None:
+        """Set a repository's metrics from its `status`: the last check, its readiness and its size."""
         if checked := _last_check_time(status):
             self._metrics.check_ended(name, succeeded=not status.get("damage"), at=checked)
         if "ready" in status:

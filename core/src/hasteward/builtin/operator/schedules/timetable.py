@@ -49,7 +49,8 @@ class Timetable:
     ) -> frozenset[Series]:
         """Set or replace the policy of a cluster, which is managed since `since`; None removes the cluster.
 
-        Returns the series that no policy contains any more. Drop their waiting tasks.
+        Return the series of tasks that no policy schedules any more. The caller must drop their waiting tasks
+        from the queue.
         """
         self._collect_due(now)
         before = self._entries.pop(cluster, frozenset())
@@ -91,9 +92,10 @@ class Timetable:
         ]
 
     def _add(self, series: Series, schedule: Schedule | None, since: datetime, now: datetime) -> None:
-        """Count another cluster that uses a schedule, and start the schedule's timer for the first.
+        """Register that a cluster runs a series of tasks by `schedule`, and start the timer if it is new.
 
-        Times that were missed since the series was last due count, but not times before `since`.
+        Clusters share the prunes and checks of a repository, so the users of a schedule are counted. A time
+        that was missed since the series was last due is caught up, unless it was before `since`.
         """
         self._cluster_counts[series, schedule] += 1
         if schedule is None or self._cluster_counts[series, schedule] > 1:
@@ -106,7 +108,7 @@ class Timetable:
         self._timers.set((series, schedule), schedule.next(last))
 
     def _remove(self, entry: _Entry) -> None:
-        """Count one cluster less that uses a schedule, and cancel the schedule's timer after the last.
+        """Unregister one cluster from a schedule, and cancel the timer if no other cluster shares it.
 
         The time when the series was last due is kept for a recreated cluster, until too many have piled up.
         """

@@ -78,6 +78,11 @@ class Cache:
     def __init__(
         self, api: Kubernetes, clock: Clock, scope: CacheScope, changed: OnChange, *, watch_seconds: int
     ) -> None:
+        """Create an empty cache for the objects in `scope`.
+
+        `changed` is called with the keys of created, changed and deleted objects. `watch_seconds` limits each
+        watch request, so that a dead connection is noticed.
+        """
         self.scope = scope
         self._api = api
         self._clock = clock
@@ -100,7 +105,7 @@ class Cache:
 
     @property
     def synced(self) -> bool:
-        """Whether the objects were listed, or cannot be read."""
+        """Whether the API server has answered the first list, with the objects or with a refusal."""
         return self._listed_at is not None
 
     # -- reading -----------------------------------------------------------------------------------------
@@ -140,8 +145,10 @@ class Cache:
     # -- updating ----------------------------------------------------------------------------------------
 
     def follow(self) -> None:
-        """List the objects if necessary, then watch them until the server ends the watch. After a failure,
-        calls do nothing for a while. Never raises.
+        """Keep the cache current for the duration of one watch request. Call this in a loop.
+
+        The objects are listed first if necessary. This never raises: after a failure, calls do nothing until
+        the back-off delay has passed.
         """
         if self._clock.monotonic() < self._retry_at:
             return
@@ -166,6 +173,7 @@ class Cache:
             self._notify(self._apply(event))
             self._record_success()
         self._record_success()
+        # From time to time, make the next call list all objects again, in case an event was lost.
         if self._listed_at is None or self._clock.monotonic() - self._listed_at > _RELIST_SECONDS:
             self._version = ""
 
@@ -240,6 +248,7 @@ class Cache:
             self._on_change(changes)
 
     def _record_success(self) -> None:
+        """Note that the API server has responded, and reset the back-off."""
         self.responded = self._clock.monotonic()
         self._failures = 0
         self.problem = ""

@@ -38,6 +38,11 @@ class CachedClient:
         *,
         watch_seconds: int = WATCH_SECONDS,
     ) -> None:
+        """Wrap `api`. Caches are started later, by the first `list` of each kind.
+
+        `changed` is called with the keys of created, changed and deleted objects. `watch_seconds` limits each
+        watch request, so that a dead connection is noticed.
+        """
         self._api = api
         self._clock = clock
         self._changed = changed
@@ -112,4 +117,5 @@ class CachedClient:
             return cache
 
     def __getattr__(self, name: str) -> Any:
+        """Pass everything except `list` and `get` on to the uncached client."""
         return getattr(self._api, name)

@@ -32,7 +32,7 @@ class Changes:
         self.wake.set()
 
     def mark(self, resource: Resource) -> None:
-        """Add a change of unknown objects of one kind."""
+        """Treat all objects of one kind as changed, and wake the controller."""
         self(frozenset({ObjectKey(resource, "", "")}))
 
     def take(self) -> set[ObjectKey]:
@@ -52,6 +52,7 @@ class Staleness:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._changed = True
+        # when the last read began, and when the next is due: with a change, and without one
         self._begun = self._soonest = self._latest = clock.monotonic()
 
     def __bool__(self) -> bool:
@@ -70,7 +71,8 @@ class Staleness:
     def end(self) -> None:
         """Record that the value was read, and set the earliest and latest time to read it again.
 
-        If reading has failed, call `mark` instead.
+        The pause grows with the duration of the read, so that slow reads do not take all of the controller's
+        time. If reading has failed, call `mark` instead.
         """
         ended = self._clock.monotonic()
         self._soonest = ended + min(_WAIT_FACTOR * (ended - self._begun), _MAX_WAIT_SECONDS)
