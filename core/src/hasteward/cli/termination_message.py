@@ -20,7 +20,8 @@ _BUSY = frozenset({"lease.held", "lease.lost", "lock.held"})
 def write_summary(answer: Envelope, console: Console) -> int:
     """Write the termination message if this is a Kubernetes Job, and return the process's exit status.
 
-    In a Job, a failure that a retry may fix exits with status 75.
+    A Job can tell only from the exit status whether to retry. So there, a run that has no result, and an
+    error that may go away (such as another run's lock), exits with status 75.
     """
     name = os.environ.get(VARIABLE)
     if not name:

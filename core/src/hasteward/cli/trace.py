@@ -20,7 +20,10 @@ _LONGEST = 80
 
 
 def word(argument: object) -> str:
-    """Return the name to log for an argument; "" for anything else, which may hold a secret."""
+    """Return how ``--verbose`` logs an argument of a call: a resource, a pod or a short text by its name.
+
+    Any other argument gives "", because it may hold a secret.
+    """
     match argument:
         case Resource():
             return argument.title
@@ -45,7 +48,7 @@ def traced(world: World, say: Callable[[str], None], clock: Clock) -> World:
 
 
 class Traced:
-    """Forwards everything to `inner`, and calls `say` after each call that has returned or failed."""
+    """A proxy for the client `inner`. After each call it passes `say` a log line that begins with `name`."""
 
     def __init__(self, name: str, inner: Any, say: Callable[[str], None], clock: Clock) -> None:
         self._name = name

@@ -30,7 +30,7 @@ def watch_request(session: Session, work: Work) -> Answer:
         except BrokenPipeError:
             # the reader has closed the pipe; printing the answer fails too, and ends the run
             return Answer(data, work.text)
-        run.release()
+        run.release()  # no repository stays open during the pause
         run.clock.sleep(work.every)
         try:
             data = run.perform(request)
@@ -40,6 +40,7 @@ def watch_request(session: Session, work: Work) -> Answer:
             run.warn(error.code, error.message)
             outage_warnings.add((error.code, error.message))
         else:
+            # The outage is over. A run prints each warning once, but the next outage must be reported too.
             while outage_warnings:
                 run.may_warn_again(*outage_warnings.pop())
 

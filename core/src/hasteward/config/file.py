@@ -215,9 +215,10 @@ def require_in_file(setting: Setting, path: Path | None) -> None:
 
 
 def line_of(text: str, keys: Sequence[str]) -> int:
-    """Return the number of the line where the key at the path `keys` begins.
+    """Return the line of the TOML `text` at which a key such as ``("clusters", "shop", "via")`` begins.
 
-    Parses the first line, the first two, and so on, until the result contains the key.
+    `tomllib` reports no positions. So this parses the first line, the first two, and so on, until the result
+    contains the key.
     """
     lines = text.replace("\r\n", "\n").split("\n")
     statement_start = 1

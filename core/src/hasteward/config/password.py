@@ -25,8 +25,7 @@ _PRIORITY = {Origin.FLAG: 4, Origin.TABLE: 3, Origin.ENVIRONMENT: 2, Origin.FILE
 def password_source(settings: Settings) -> Resolved:
     """Return the password setting with the highest priority: flag, table, environment, top of the file.
 
-    With equal priority, a setting that says where the password is takes precedence over the password itself,
-    as in restic. Two flags, or two places, exclude each other. Raises InvalidInput, also if none is set.
+    Raises InvalidInput if none is set, or if two conflict (see `highest_priority`).
     """
     source = highest_priority(settings, WAYS)
     if source is None:

@@ -21,9 +21,10 @@ JOB_KEYS = frozenset({"command", "clusters", "all_clusters", "repositories", "ti
 def without_secrets(
     document: Mapping[str, Any], known: Mapping[str, Setting], *, hooks: bool
 ) -> dict[str, Any]:
-    """Return a copy of a configuration file or table, with None for each value that may hold a secret.
+    """Return a configuration file or table as a backup may save it, with None for each possible secret.
 
-    With `hooks`, commands and notification addresses are kept as they are.
+    `known` are the definitions of the settings. `hooks` means that the user wants hook commands and
+    notification addresses saved too, although they may hold tokens.
     """
     saved: dict[str, Any] = {}
     for written, value in document.items():
@@ -37,7 +38,11 @@ def without_secrets(
 
 
 def _safe_value(key: str, value: object, known: Mapping[str, Setting], *, hooks: bool) -> object:
-    """Return the value to save in a backup; None if it may hold a secret, as any unknown setting may."""
+    """Return a setting's value to save in a backup, or None if it may hold a secret or is not `known`.
+
+    Hook commands and notification addresses are saved only with `hooks`. The command prefixes that lead to
+    clusters (`PREFIXES`) are needed for a restore, and are saved unless they seem to contain a secret.
+    """
     words = value if isinstance(value, list | tuple) else [value]
     if not all(isinstance(word, str | int | float) for word in words):
         return None

@@ -78,6 +78,11 @@ class Settings:
     def __init__(
         self, resolved: Iterable[Resolved], file: ConfigFile, of_repository: Settings | None = None
     ) -> None:
+        """Index the values by name. Of two values for one setting, the later wins.
+
+        `of_repository` are separate settings for opening the repository, whose table can have its own
+        `kubeconfig` and `context`. By default they are these settings.
+        """
         self._resolved = {value.setting.name: value for value in resolved}
         self.file = file
         self.of_repository = of_repository or self
@@ -169,6 +174,7 @@ def resolve_job(  # noqa: PLR0917  one argument for each source of values
     """
 
     def value(setting: Setting) -> Resolved:
+        """Resolve one setting. If a flag overrides a table's value, that value is kept as `overridden`."""
         has_flag = given.get(setting.name) not in (None, ())
         of_table = tables.get(setting.name)
         if of_table and has_flag:

@@ -80,9 +80,7 @@ def per_run(name: str, kind: Kind, text: str, **more: Any) -> Setting:
 
 
 class KnownSettings(Mapping[str, Setting]):
-    """Settings by name. Each function in `more` returns further ones, and is called only if a name was not
-    found before.
-    """
+    """Settings by name, loaded lazily. The functions in `more` are called only for a name not yet known."""
 
     def __init__(self, first: Iterable[Setting], *more: Callable[[], Iterable[Setting]]) -> None:
         self._by_name = {setting.name: setting for setting in first}

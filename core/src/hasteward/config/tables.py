@@ -46,8 +46,9 @@ class Table:
         return self.wrong("", why, f'write: {key} = "..."', "setting.missing")
 
     def wrong(self, key: str, why: str, hint: str, code: str) -> InvalidInput:
-        """Return an error that points to the line of `key`, or to the table if it does not contain the
-        key.
+        """Return an error that points to the line of `key`, or to the table's header if it lacks the key.
+
+        A table from a plugin has no lines, so the error names its `source`, such as a container.
         """
         if self.source:
             return InvalidInput(f"{self}: {why}", hint="correct its labels or settings", code=code)
@@ -56,7 +57,10 @@ class Table:
         return InvalidInput(f"{where}: {why}", hint=hint, code=code)
 
     def resolved(self, known: Mapping[str, Setting], beside: Collection[str] = ()) -> dict[str, Resolved]:
-        """Convert the table's values, skipping the keys in `beside`. Raises InvalidInput for unknown keys."""
+        """Convert the table's values to the types of the `known` settings. An unknown key is InvalidInput.
+
+        `beside` are further keys that are allowed, but are left out of the result.
+        """
         values = {}
         for key, raw in self.values.items():
             if key in beside:
@@ -82,9 +86,10 @@ class Table:
         return value
 
     def named(self, key: str, candidates: Mapping[str, Table]) -> list[Table] | None:
-        """Return the `candidates` that this table lists under `key`; None if the key is missing.
+        """Return the tables that this one refers to, as a job does with ``clusters = ["shop", "wiki"]``.
 
-        The name of a policy selects all tables with that policy. An unknown name raises InvalidInput.
+        Returns None if `key` is missing. Each name must be that of one of the `candidates`, or a `policy`
+        that some of them share, which selects them all. An unknown name raises InvalidInput.
         """
         names = self.values.get(key)
         if names is None:

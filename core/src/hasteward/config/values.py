@@ -61,7 +61,8 @@ def from_text(setting: Setting, text: str, place: str) -> Value:
 def expand_home(path: str) -> str:
     """Expand ``~/`` or ``$HOME/`` at the start of a path, because no shell has done it."""
     prefix = next((home for home in ("~/", "$HOME/", "${HOME}/") if path.startswith(home)), "")
-    # an earlier release did not expand it, so there may be a repository in a directory named ~
+    # An earlier release did not expand it, and may have made a repository below a directory named ~.
+    # Such a repository, recognized by restic's file "config", stays in use.
     if not prefix or Path(path, "config").is_file():
         return path
     return str(Path.home() / path.removeprefix(prefix))
@@ -78,12 +79,14 @@ def _choice(setting: Setting, text: str, place: str) -> str:
 
 
 def _check_form(setting: Setting, text: str, place: str) -> None:
+    """Raise InvalidInput unless `text` matches the setting's pattern. It is not quoted: it may be secret."""
     if setting.form and not re.fullmatch(setting.form, text):
         wanted = f"a valid {setting.metavar or 'text'}: {setting.help}"
         raise InvalidInput(f"{place}: the value given is not {wanted}", code="setting.form")
 
 
 def _boolean(setting: Setting, text: str, place: str) -> bool:
+    """Parse a yes or no. If `place` is the variable NO_COLOR, any text means yes, as its convention says."""
     value = bool(text) if place == _ANY_VALUE_IS_TRUE else parse_boolean(text)
     if value is None:
         raise _invalid(setting, place, "a yes or no (1, true, yes, on, 0, false, no, off)", text)
@@ -91,7 +94,7 @@ def _boolean(setting: Setting, text: str, place: str) -> bool:
 
 
 def _words(setting: Setting, words: list[str], place: str) -> tuple[str, ...]:
-    """Check the words of a list. In a variable they are separated by commas; flags are repeated instead."""
+    """Return the items of a list setting. If the setting has choices, each item must be one of them."""
     return tuple(_choice(setting, word, place) if setting.choices else word for word in words)
 
 

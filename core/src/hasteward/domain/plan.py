@@ -48,12 +48,15 @@ class Plan:
 
     @property
     def replaced(self) -> tuple[str, ...]:
-        """The subjects of `gives_up`, without the details in parentheses."""
+        """The names of the data that the run replaces: `gives_up` without changing details such as sizes."""
         return tuple(text.partition(" (")[0] for text in self.gives_up)
 
     @property
     def token(self) -> str:
-        """A digest of the work and of what it replaces, by which a later run can confirm this plan."""
+        """The digest that a dry run prints, and that ``--confirm`` takes to approve exactly this plan.
+
+        It changes with the work (`about`), the replaced data, and the last run on the target (`after`).
+        """
         content: list[object] = [self.about or [self.title], sorted(self.replaced)]
         if self.after:
             content.append(self.after)

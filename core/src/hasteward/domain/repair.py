@@ -177,7 +177,8 @@ class Record:
     def forward(self) -> bool:
         """Whether a later run must finish this treatment, instead of undoing it and planning again.
 
-        A treatment without remediation only stopped a member to read its data. It is undone even if complete.
+        It must if an irreversible act has begun, or if all acts are over. The latter does not hold for a
+        treatment without remediation: that only stopped a member to read its data, and has to be undone.
         """
         finished = self.over and self.target.remediation is not Remediation.NONE
         return finished or self.point_of_no_return is not None
@@ -188,7 +189,10 @@ class Record:
         return self.begun and not self.forward
 
     def given_up(self) -> Record:
-        """Return a copy in which only reversible acts count as begun, so that the treatment can be undone."""
+        """Return a copy that can be undone even past its point of no return, for an abandoned treatment.
+
+        Started acts that are not reversible are marked as undone, so that the undo skips them.
+        """
         entries = []
         for entry in self.entries:
             if entry.act.reversal is Reversal.REVERSIBLE or entry.state is ActState.PENDING:

@@ -67,7 +67,7 @@ class RunPart:
 
     @property
     def is_alarm(self) -> bool:
-        """Whether the part is a failure or finding that needs a person's attention."""
+        """Whether the part needs attention: it has an error, and is not a notice, accepted or explained."""
         return bool(self.error) and not self.kind
 
     @property

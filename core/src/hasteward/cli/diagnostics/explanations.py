@@ -65,7 +65,11 @@ def _safety_flags(typed: TypedCommand) -> dict[str, bool]:
 
 
 def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
-    """Name the namespaces that have the cluster, or say why its policy has given no repository."""
+    """Rewrite an error about a missing setting with what Kubernetes knows, and suggest commands.
+
+    If the cluster was not located, the error names the namespaces that have it. If ``--backups-path`` is
+    missing, it says why the cluster's backup policy gave none, and names the repositories that exist.
+    """
     session = typed.session
     name = session.settings.text("cluster")
     dry_run = _safety_flags(typed)
@@ -79,7 +83,7 @@ def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
         locations = declared_repositories(session)
         if typed.policy_error is not None:
             error.message = typed.policy_error.message
-        elif locations and "because" not in error.message:
+        elif locations and "because" not in error.message:  # keep a message that already gives a reason
             error.message = f"--backups-path is required, because no policy names a repository for {name}"
         else:
             return
@@ -89,7 +93,10 @@ def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
 
 
 def no_cluster(inputs: Inputs, name: str = "") -> tuple[str, str]:
-    """Return the message and the hint for an unknown cluster name, on a machine without Kubernetes."""
+    """Return the error message and hint for a cluster that is not configured, where there is no Kubernetes.
+
+    `name` is "" if the user named no cluster.
+    """
     file = inputs.settings.file
     message = f"no cluster {name!r} is configured" if name else "no cluster is configured"
     if names := list(cluster_tables(file, inputs.execution)):
@@ -104,7 +111,11 @@ def no_cluster(inputs: Inputs, name: str = "") -> tuple[str, str]:
 
 
 def _lacks_cluster(typed: TypedCommand, error: InvalidInput) -> bool:
-    """Return whether the real cause of the error is that no configured cluster or host was selected."""
+    """Return whether an error about a missing flag or kubeconfig really means "no cluster was selected".
+
+    That is so on a machine without Kubernetes, unless ``--via`` is given. With Kubernetes it is so only if
+    clusters are configured, and the user has named neither a cluster nor an engine.
+    """
     session = typed.session
     settings = session.settings
     if error.code == "kubeconfig.missing":
@@ -117,7 +128,11 @@ def _lacks_cluster(typed: TypedCommand, error: InvalidInput) -> bool:
 
 
 def _explain_missing_cluster(typed: TypedCommand) -> tuple[str, str]:
-    """Return the message and the hint for a command whose cluster is missing, unknown or has no location."""
+    """Return the error message and hint for a command whose cluster is missing, unknown or has no location.
+
+    The cases, in order: the cluster's configuration table lacks `via`; an engine is given without ``--via``;
+    clusters are configured, but none is selected; no cluster is configured.
+    """
     session = typed.session
     settings = session.settings
     name = settings.text("cluster")
@@ -149,7 +164,10 @@ def _explain_missing_cluster(typed: TypedCommand) -> tuple[str, str]:
 
 
 def _suggest_clusters(typed: TypedCommand, names: list[str]) -> str:
-    """Suggest the typed command for each of the first three clusters, and the jobs that run this command."""
+    """Return a hint that repeats the typed command for each of the first three clusters in `names`.
+
+    If there are several, it also suggests the configured jobs that run the same command.
+    """
     flags = {"namespace": None, "backups_path": typed.asked.given.get("backups_path")}
     lines = [typed.suggest(flags | {"cluster": name}) for name in names[:3]]
     settings = typed.session.settings

@@ -22,9 +22,9 @@ def require_all(command: Command, inputs: Inputs) -> None:
     required = _required_settings(command, inputs)
     missing = [name for name in required if not settings.text(name)]
     if command.repository_on_demand and set(missing) <= {"backups_path"}:
-        return
+        return  # the command may turn out to need no repository
     if "namespace" in missing and len(missing) > 1 and inputs.namespace:
-        missing.remove("namespace")
+        missing.remove("namespace")  # the kubeconfig's context or the host's name supplies it
     missing_settings = [settings.resolved(name).setting for name in missing]
     what = [setting.flag for setting in missing_settings]
     ways = [setting.ways for setting in missing_settings]

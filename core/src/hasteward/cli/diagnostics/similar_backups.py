@@ -31,14 +31,16 @@ _SIMILAR = 0.75
 
 
 def describe_similar_backups(typed: TypedCommand, *, unknown_cluster: bool = False) -> tuple[str, str]:
-    """Return a phrase that says which backups the repository has instead, and a hint. Both may be "".
+    """For a command that found no backup, return a phrase such as "has backups of X", and a hint.
 
-    Nothing is revealed in a Kubernetes Job, whose readers must not learn of other namespaces.
+    Both may be "". With `unknown_cluster` (the cluster is not configured), the phrase is given even if
+    backups match the typed names. Nothing is revealed in a Kubernetes Job or for the operator's ``--object``,
+    because their readers must not learn of other namespaces.
     """
     run = typed.session.execution
     if typed.environ.get(termination_message.VARIABLE) or typed.asked.given.get("object"):
         return "", ""
-    run.reuses_secrets = True
+    run.reuses_secrets = True  # do not ask for the password a second time
     with suppress(HastewardError):  # a failure here must not replace the command's own error
         repository = Inputs(with_repository(with_default_repository(typed)), run).repository()
         wanted = _requested_filter(typed)
@@ -115,15 +117,16 @@ def _explain_snapshot_id(
 
 
 def _suggest_command(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
-    """Suggest the typed command for the cluster of the closest snapshot in `nearest`.
+    """Return a hint that corrects the typed command, so that it finds one of the `nearest` snapshots.
 
-    A restore with a valid target keeps that target, and gets ``--from-cluster`` for the first backup whose
-    data fits.
+    `nearest` is sorted by similarity to what was typed, and normally the first snapshot's cluster is
+    suggested. A restore with a valid target keeps that target instead, and gets ``--from-cluster`` for the
+    first backup whose format and selection fit it.
     """
     session = typed.session
     if not typed.needs_cluster:
         return typed.suggest(names_of(nearest[0]) | {"dry_run": True})
-    if "from_cluster" not in session.settings:
+    if "from_cluster" not in session.settings:  # not a restore
         return typed.suggest(source_flags(typed, nearest[0]))
     try:
         target = session.cluster()

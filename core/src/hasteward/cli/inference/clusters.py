@@ -40,7 +40,7 @@ _LOCATION_SETTINGS = ("engine", "namespace", "context", "kubeconfig", "via")
 
 
 def apply_cluster_table(asked: Invocation, session: Session, environ: Mapping[str, str]) -> None:
-    """Add the values of the table that ``--cluster`` names to the session's settings.
+    """Add the values of the configuration's ``[clusters.NAME]`` that ``--cluster`` names to the settings.
 
     If there is no such table and no engine was given, the engine is discovered in Kubernetes.
     """
@@ -66,25 +66,34 @@ def apply_cluster_table(asked: Invocation, session: Session, environ: Mapping[st
 
 
 def _implied_repository(settings: Settings, clusters: Mapping[str, Table]) -> dict[str, Resolved]:
-    """Return the cluster's default repository as `backups_path`; nothing if that is set or not accepted."""
+    """Return the setting `backups_path` with the default repository of the configured cluster.
+
+    The result is empty if the command takes no repository, already has one, or none is configured.
+    """
     if "backups_path" not in settings or settings.text("backups_path"):
         return {}
     name = default_repository(settings, clusters)
     if not name:
         return {}
-    # with this origin, suggested commands name the repository; they do not name the cluster's table
+    # Origin.TABLE makes suggested commands repeat the repository. They do not name the cluster's table, and
+    # so could not infer it again.
     return {"backups_path": replace(settings.resolved("backups_path"), value=name, origin=Origin.TABLE)}
 
 
 def assume_only_cluster(typed: TypedCommand) -> None:
-    """Assume ``--cluster`` if exactly one cluster is configured, unless flags describe another cluster."""
+    """Fill in a missing ``--cluster`` if exactly one cluster is configured, and no other can be meant.
+
+    A flag that describes a cluster, such as ``--db-type`` or another namespace, suggests that the user means
+    a cluster that is not configured.
+    """
     settings = typed.session.settings
     run = typed.session.execution
     clusters = list(cluster_tables(settings.file, run).values())
     flags = (given.setting for given in settings.all() if given.origin is Origin.FLAG)
     if len(clusters) != 1 or any(setting.engine and setting.in_file for setting in flags):
         return
-    # an empty variable is usually a mistake, and a copy is seldom meant for the only cluster
+    # A HASTEWARD_CLUSTER that is set but empty is usually a mistake. Another cluster's data (--from-cluster)
+    # is seldom meant to replace that of the only configured cluster.
     if not typed.environ.keys().isdisjoint(NAME.env) or typed.asked.given.get("from_cluster"):
         return
     configured = cluster_inputs(clusters[0], run)
@@ -96,7 +105,7 @@ def assume_only_cluster(typed: TypedCommand) -> None:
 
 
 def tables_of(settings: Settings, run: Execution) -> list[str]:
-    """Return the names of the tables that match the engine, namespace and cluster in `settings`."""
+    """Return the names of the configured clusters that fit the engine, name and location in `settings`."""
     clusters = cluster_tables(settings.file, run).items()
     return [
         name for name, table in clusters if not _conflicting_setting(settings, cluster_inputs(table, run))
@@ -149,7 +158,11 @@ def _needs_engine(command: Command, inputs: Inputs) -> bool:
 
 
 def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> dict[str, Resolved]:
-    """Return the values of a cluster's table. The table's name is the default for the cluster's name."""
+    """Check and convert the values of a ``[clusters.NAME]``. Raises InvalidInput for a wrong key or value.
+
+    `engines` has the options of each installed engine, which the table may set too. NAME is the default for
+    the setting `cluster`.
+    """
     named = Resolved(NAME, table.name, Origin.TABLE, str(table), table.name)
     engine = str(table.values.get("engine", "")).lower()
     # without an engine here, the one at the top of the file applies; accept the options of all engines
@@ -167,7 +180,10 @@ def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> di
 
 
 def cluster_inputs(table: Table, run: Execution) -> Inputs:
-    """Resolve a cluster's table without flags, as a job does. A nameless table means the top of the file."""
+    """Return the inputs of a configured cluster, ignoring the command line, as a scheduled job would.
+
+    A table without a name stands for the settings at the top of the configuration file.
+    """
     engines = engine_settings(run.plugins.options)
     values = cluster_values(table, engines) if table.name else {}
     accepted = (*CLUSTER, *SELECTION, MAY_SHRINK, *AROUND_BACKUP)
@@ -188,9 +204,10 @@ def named_clusters(inputs: Inputs) -> dict[str, Inputs | HastewardError]:
 
 
 def uncovered_data(inputs: Inputs) -> list[Uncovered]:
-    """Return the data on this machine that belongs to no configured cluster.
+    """Return the data on this machine that belongs to no configured cluster, and so is not backed up.
 
-    Only the plugin `first_config` is asked, because the other plugins would read the repositories.
+    Only the plugin `first_config`, which surveys the machine, is asked for its evidence. The other plugins
+    would read the repositories.
     """
     facts: list[Uncovered] = []
     for plugin in inputs.execution.plugins.loaded:
@@ -228,7 +245,10 @@ def _table_values(typed: Settings, clusters: Mapping[str, Table], run: Execution
 
 
 def _has_engine_flag(typed: Settings) -> bool:
-    """Return whether ``-e`` was given, as in suggested commands. Then ``-c`` is the cluster's real name."""
+    """Return whether ``-e`` is on the command line, as it is in the commands that hasteward suggests.
+
+    ``-c`` is then the cluster's real name, and not the NAME of a ``[clusters.NAME]``, which can differ.
+    """
     return ENGINE.name in typed and typed.resolved(ENGINE.name).origin is Origin.FLAG
 
 
@@ -239,9 +259,13 @@ def _location_values(named: Inputs) -> dict[str, Value]:
 
 
 def _conflicting_setting(typed: Settings, configured: Inputs) -> Resolved | None:
-    """Return the first given setting that points to another cluster than `configured`; None if all match."""
+    """Return the first setting in `typed` that shows that the `configured` cluster is not meant; else None.
+
+    Only values from flags and the environment count. Values at the top of the configuration file count too if
+    the cluster's name comes from there.
+    """
     if _has_engine_flag(typed) and configured.settings.text(NAME.name) != typed.text(NAME.name):
-        return typed.resolved(ENGINE.name)
+        return typed.resolved(ENGINE.name)  # beside -e, -c must be the real name and not just the table's
     origins = {Origin.FLAG, Origin.ENVIRONMENT}
     if typed.resolved(NAME.name).origin is Origin.FILE:
         origins.add(Origin.FILE)  # the top of the file describes a cluster of its own
@@ -257,10 +281,11 @@ def _conflicting_setting(typed: Settings, configured: Inputs) -> Resolved | None
 
 
 def _describe_ambiguity(typed: Settings, configured: Inputs) -> str:
-    """Return a message if the flags match another table as well as `configured`; otherwise "".
+    """Return a message if the flags fit both `configured` and a configured cluster elsewhere; otherwise "".
 
-    A command that we suggest for one table has no flag for what that table leaves out. It must not get the
-    `context` or `via` of another table, which would lead to the wrong server.
+    Suggested commands name a cluster by ``-e`` and its real name, which two tables can share. A command that
+    was suggested for one of them must not pick up the other's `context` or `via`, and so reach the wrong
+    server.
     """
     if not _has_engine_flag(typed):
         return ""
@@ -282,6 +307,7 @@ def default_repository(typed: Settings, clusters: Mapping[str, Table], name: str
     """
     repositories = tables(typed.file, "repositories")
     for job in tables(typed.file, "jobs").values():
+        # a job that lists no clusters covers all
         covered = {cluster.name for cluster in job.named("clusters", clusters) or clusters.values()}
         if (name or typed.text(NAME.name)) not in covered:
             continue

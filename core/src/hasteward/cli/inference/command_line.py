@@ -34,7 +34,7 @@ class TypedCommand:
 
     @property
     def changes_data(self) -> bool:
-        """Whether the command can replace or remove something."""
+        """Whether the command can replace or remove something. Such commands are those with ``--yes``."""
         return YES in self.asked.verb.settings
 
     @property
@@ -58,7 +58,10 @@ class TypedCommand:
         return name in settings and settings.resolved(name).origin is Origin.DEFAULT
 
     def settings(self, flags: Flags) -> Settings:
-        """Resolve the settings with the typed flags, the assumed flags and `flags`, but without tables."""
+        """Return the settings as they would be if `flags` were added to the typed and the assumed flags.
+
+        The session is not changed, and the configuration's named tables are not applied.
+        """
         asked = self.asked
         given = {**asked.given, **self.assumed, **flags}
         return resolve_job(asked.settings, {}, self.environ, self.session.settings.file, asked.engines, given)
@@ -75,10 +78,10 @@ class TypedCommand:
         return replace(self.asked, given={**self.asked.given, **self.assumed})
 
     def suggest(self, flags: Flags) -> str:
-        """Return the command line with `flags` changed, for the hint that ends the run.
+        """Return the typed command line with `flags` changed, for a hint. A value of None removes a flag.
 
-        Secrets are removed, and so are confirmations, which applied only to the typed command. From now on
-        the console adds no flags to suggested commands.
+        Secrets are removed, and so are confirmations, which applied only to the typed command. As a side
+        effect, the console stops completing suggested commands, so call this only when the run ends.
         """
         current = self.session.settings
         secrets = (value.setting.name for value in current.all() if value.setting.secret)
@@ -87,6 +90,6 @@ class TypedCommand:
         table = current.resolved("backups_path").table if "backups_path" in current else ""
         if table:
             flags.setdefault("backups_path", table)
-        # the suggestion is complete, and the flags of this run's cluster would lead it back there
+        # The console would add the flags of this run's cluster, but the suggestion may be for another one.
         self.session.console.complete = lambda command: command
         return repeat_command(self.asked.command_words(), self.settings(flags))

@@ -32,7 +32,8 @@ def assume_namespace(typed: TypedCommand) -> None:
     session = typed.session
     if not typed.needs_cluster or not typed.omits("namespace") or session.namespace:
         return
-    # An id names its own namespace, a copy is not meant for its source, and an empty variable is a mistake.
+    # A snapshot id implies its own namespace. With --from-cluster, the search could find the source instead
+    # of the target. A HASTEWARD_NAMESPACE that is set but empty is a mistake.
     if typed.ids or typed.asked.given.get("from_cluster") or typed.environ.keys() & NAMESPACE.env:
         return
     namespaces = namespaces_of(session)
@@ -43,7 +44,7 @@ def assume_namespace(typed: TypedCommand) -> None:
 
 
 def assume_policy_repository(typed: TypedCommand) -> None:
-    """Assume the repository of the cluster's policy, if the command needs a repository and has none."""
+    """Fill in a missing ``--backups-path`` from the backup policy that the cluster has in Kubernetes."""
     session = typed.session
     verb = typed.asked.verb
     if not verb.opens_repository(session.settings) or (verb.repository_on_demand and typed.needs_cluster):
@@ -60,7 +61,7 @@ def assume_policy_repository(typed: TypedCommand) -> None:
         return
     flags = {"backups_path": policy.locations[0]}
     if typed.changes_data and not typed.needs_cluster:
-        # Without these, a prune would also remove the backups of namesakes, deleted ones included.
+        # Without these, a prune would also cover other clusters of the same name, even deleted ones.
         flags |= {"engine": policy.cluster.engine, "namespace": policy.cluster.namespace}
     typed.policy_repositories = policy.locations
     typed.assumed |= flags
@@ -69,10 +70,10 @@ def assume_policy_repository(typed: TypedCommand) -> None:
 
 
 def _assume_only_repository(typed: TypedCommand) -> None:
-    """Assume the only declared repository, for a command that reads snapshots.
+    """If plugins declare exactly one repository, use it for a command that reads snapshots.
 
-    A deleted or recreated cluster has no policy, but its backups must still be found. New backups and prunes
-    never go to a repository that nobody has chosen for the cluster.
+    A deleted or recreated cluster has no policy, but its backups must still be found. Other commands get no
+    such default: a backup or a prune must not go to a repository that nobody has chosen for the cluster.
     """
     session = typed.session
     if "snapshot" not in session.settings and "snapshot_ids" not in session.settings:
@@ -104,9 +105,9 @@ def has_table(inputs: Inputs) -> bool:
 
 
 def apply_declared_options(typed: TypedCommand) -> None:
-    """If the settings do not say what kind of data the cluster has, take the options of its object.
+    """Take the engine's options from the cluster's Kubernetes object, if one like ``--db-type`` is missing.
 
-    Only flags override them.
+    The object's values override the environment and the configuration file, but not flags.
     """
     session = typed.session
     settings = session.settings
@@ -123,7 +124,7 @@ def apply_declared_options(typed: TypedCommand) -> None:
             return  # the snapshot has another kind of data than the object describes
         if option in settings and settings.resolved(option).origin is not Origin.FLAG:
             setting = settings.resolved(option).setting
-            # Suggested commands repeat the values of a table, and need not repeat a default.
+            # Origin.TABLE makes suggested commands repeat the value, which is needless for a default.
             origin = Origin.DEFAULT if value in (None, (), setting.default) else Origin.TABLE
             declared.append(Resolved(setting, value, origin, f"the object of {name}"))
     session.use(Settings((*settings.all(), *declared), settings.file, settings.of_repository))
@@ -132,7 +133,8 @@ def apply_declared_options(typed: TypedCommand) -> None:
 def _lacks_kind_of_data(typed: TypedCommand) -> bool:
     """Return whether the engine needs more options, such as ``--db-type``, to know what data to handle.
 
-    Options that were only assumed do not count as given.
+    The engine's `layout` is the test: it raises if such an option is missing. Options that were only inferred
+    from a snapshot do not count as given.
     """
     settings = typed.session.settings
     engine = typed.session.execution.plugins.engines.get(settings.text("engine"))

@@ -28,14 +28,18 @@ RESTIC_VARIABLES = ("RESTIC_REPOSITORY", "RESTIC_REPOSITORY_FILE")
 
 
 def with_repository(settings: Settings) -> Settings:
-    """If ``--backups-path`` is the name of a table, use that table's settings. Only flags override them."""
+    """If ``--backups-path`` names a ``[repositories.NAME]``, return the settings with that table's values.
+
+    Only flags override them. The table's `kubeconfig` and `context` go only into `Settings.of_repository`,
+    because they locate the repository's Secret and not the database.
+    """
     if "backups_path" not in settings:
         return settings
     values = table_values(settings.file, settings.text("backups_path"))
     if not values:
         return settings
     overridden = {given.setting.name for given in settings.all() if given.origin is Origin.FLAG}
-    overridden.discard("backups_path")
+    overridden.discard("backups_path")  # this flag only names the table, which has the real location
     by_flag = settings.resolved("backups_path").origin is Origin.FLAG
     values = {
         name: replace(value, by_flag=by_flag) for name, value in values.items() if name not in overridden
@@ -73,7 +77,11 @@ def with_default_repository(typed: TypedCommand) -> Settings:
 
 
 def declared_repositories(inputs: Inputs) -> list[str]:
-    """Return the repositories that plugins know, such as BackupRepositories; none if any is configured."""
+    """Return the names of the repositories that plugins know, such as BackupRepository objects.
+
+    They are candidates for a missing ``--backups-path``. So the list is empty if that is set, or if the
+    configuration file has repositories.
+    """
     settings = inputs.settings
     is_set = settings.resolved("backups_path").origin is not Origin.DEFAULT
     if is_set or tables(settings.file, "repositories"):
@@ -86,14 +94,16 @@ def declared_repositories(inputs: Inputs) -> list[str]:
 
 
 def _uses_restic_variables(typed: TypedCommand) -> bool:
-    """Return whether the command should take its repository from ``RESTIC_REPOSITORY`` or its file.
+    """Return whether a command without ``--backups-path`` should fall back on ``RESTIC_REPOSITORY[_FILE]``.
 
     These variables may be set for unrelated backups, and must not change a command that works without them.
+    So a command whose repository is optional uses them only with a password, and without Kubernetes.
     """
     session = typed.session
     verb = typed.asked.verb
     if verb.repository_on_demand and declared_repositories(session):
         return False
+    # the last two stand for commands about the set-up itself, such as `config init` and `config show`
     if verb.opens_repository(session.settings) or verb.without_file or verb.every_setting:
         return True
     has_password = any(session.settings.resolved(way).value for way in password.WAYS)
@@ -101,7 +111,10 @@ def _uses_restic_variables(typed: TypedCommand) -> bool:
 
 
 def _location(variables: Sequence[str], environ: Mapping[str, str]) -> str:
-    """Return the location from the restic variable that is set. Raises InvalidInput if both are set."""
+    """Return the repository's location from ``RESTIC_REPOSITORY`` or ``RESTIC_REPOSITORY_FILE``.
+
+    `variables` names those of the two that are set. Raises InvalidInput if both are.
+    """
     if len(variables) > 1:
         both = " and ".join(variables)
         raise InvalidInput(f"{both} exclude each other", hint="unset one of them", code="setting.conflict")
@@ -123,10 +136,10 @@ def without_access(values: Mapping[str, Resolved]) -> dict[str, Resolved]:
 
 
 def named_repository(inputs: Inputs, name: str) -> RepositoryRequest:
-    """Build the request for a second repository, given as a table's name, a path or a URL.
+    """Build the request for a second repository beside the run's own, such as the target of a copy.
 
-    A path or a URL uses the password and credentials of the run, unless the run's repository comes from a
-    table or a plugin.
+    `name` is a ``[repositories.NAME]``, a plugin's name for a repository, a path or a URL. A path or a URL
+    shares the run's password and credentials, unless those come from a table or a plugin.
     """
     settings = inputs.settings
     values = table_values(settings.file, name)

@@ -48,7 +48,9 @@ def _assume_from_id(typed: TypedCommand) -> None:
     try:
         snapshot, member = _search_repositories(typed, repositories)
     except DependencyError as error:
-        if error.code == "claim.release":  # the Job of an older operator needs the flags, as before
+        # The repository is on a PVC, and the operator's image that reads it is too old for this lookup.
+        # Nothing is inferred then, and the user has to give the flags.
+        if error.code == "claim.release":
             return
         raise
     if incomplete:
@@ -56,9 +58,11 @@ def _assume_from_id(typed: TypedCommand) -> None:
 
 
 def _assume_cluster(typed: TypedCommand, snapshot: Snapshot, member: str) -> None:
-    """Assume the cluster's flags from the snapshot. Raises InvalidInput if given values contradict it.
+    """Fill in the missing flags that name the cluster, from the snapshot whose id was typed.
 
-    If the user has named and located the target of a restore, only the engine and its options are assumed.
+    `member` is the pod or host that the snapshot was taken from. If the user has named and located the target
+    of a restore, only the engine and its options are filled in. Otherwise nothing is inferred for a cluster
+    of another name, and a contradicting engine or namespace raises InvalidInput.
     """
     session = typed.session
     settings = session.settings
@@ -104,7 +108,7 @@ def _is_incomplete(typed: TypedCommand) -> bool:
     if settings.text("cluster") in cluster_tables(settings.file, session.execution):
         return False
     if not settings.text("engine"):
-        # in a namespace of Kubernetes, the engine of a target is the one that lists it
+        # The engine of a restore's target in Kubernetes is discovered there, not taken from the snapshot.
         is_listed = session.via is None and session.namespace and not session.without_kubernetes
         return not (typed.changes_data and is_listed)
     try:
@@ -123,9 +127,10 @@ def _assume_only_declared(typed: TypedCommand) -> None:
 
 
 def _repositories_to_search(typed: TypedCommand) -> list[Flags]:
-    """Return the flags of each repository to search: the default, then the others of the policy or file.
+    """Return the flags that select each repository in which to look for a snapshot id, the default first.
 
-    Empty flags, or a value of None, mean the repository that the settings already select.
+    The others are those of the cluster's policy or of the configuration file. Empty flags, or a value of
+    None, mean the repository that the settings already select.
     """
     if typed.policy_repositories:
         return [{"backups_path": location} for location in typed.policy_repositories]
@@ -139,14 +144,14 @@ def _repositories_to_search(typed: TypedCommand) -> list[Flags]:
 
 
 def _search_repositories(typed: TypedCommand, repositories: list[Flags]) -> tuple[Snapshot, str]:
-    """Return the snapshot and its member from the first repository that has it, and assume that repository.
+    """Find the typed snapshot id, and make the first repository that has it the run's repository.
 
-    An unreadable repository is skipped, so that its loss does not hide a copy. If all fail, the first error
-    is raised.
+    Returns the snapshot, and the pod or host that it was taken from. An unreadable repository is skipped, so
+    that its loss does not hide a copy. If all fail, the first error is raised.
     """
     run = typed.session.execution
     errors = []
-    run.reuses_secrets = True
+    run.reuses_secrets = True  # the command itself must not ask for the password again
     for flags in repositories:
         typed.assume(flags)
         settings = with_repository(with_default_repository(typed))
@@ -166,7 +171,10 @@ def _search_repositories(typed: TypedCommand, repositories: list[Flags]) -> tupl
 
 
 def snapshot_options(run: Execution, snapshot: Snapshot) -> Flags:
-    """Reconstruct the options that select this snapshot, from its file name, format and selection."""
+    """Return the flags, such as ``--db-type`` or ``--instance``, with which the snapshot was made.
+
+    The engine derives its own options from the snapshot's file name, format and selection.
+    """
     file = snapshot.path.rpartition("/")[2]
     flags: Flags = {}
     if snapshot.tags.type == SnapshotType.DIVERGED:
@@ -190,7 +198,8 @@ def _implied_options(typed: TypedCommand, snapshot: Snapshot) -> Flags:
 def _implied_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
     """Return all flags that the snapshot implies: its cluster's names and its engine's options.
 
-    ``--via ''`` (this host) is added if no ``--via`` is set and the cluster cannot be in Kubernetes.
+    `member` is the pod or host that it was taken from. If ``--via`` is not set, ``--via ''`` (this host) is
+    added for a snapshot that was made outside Kubernetes, and on a machine without Kubernetes.
     """
     session = typed.session
     flags = _implied_options(typed, snapshot)
@@ -203,10 +212,11 @@ def _implied_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flag
 
 
 def _target_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
-    """Return the flags that restore the snapshot to its origin.
+    """Return the flags that restore the snapshot to where it was taken from.
 
-    For a database on this host, the recorded prefix `member` becomes ``--via`` if it only switches the
-    account. No other prefix is used, because the repository must not choose a program to run.
+    `member` is that place as the snapshot records it. For a database on this host it becomes ``--via`` if it
+    only switches the user, like ``sudo -u NAME``. Any other command prefix is ignored, because whoever can
+    write to the repository must not be able to choose a program that is run here.
     """
     flags = _implied_flags(typed, snapshot, member)
     is_local_database = flags.get("via") == "" and snapshot.identifiers and _is_of_this_host(snapshot)
@@ -221,20 +231,25 @@ def _was_taken_from(member: str, via: HostRef) -> bool:
 
 
 def _is_of_this_host(snapshot: Snapshot) -> bool:
+    """Return whether the snapshot holds this machine's data. On a host, the namespace is the host's name."""
     tags = snapshot.tags
     node = platform.node()
     return tags.namespace == host_name((), node) and tags.host in {"", text_tag(node)}
 
 
 def _table_flags(typed: TypedCommand, snapshot: Snapshot) -> list[Flags]:
-    """Return the flags that select each configured table of the snapshot's cluster."""
+    """Return, for each ``[clusters.NAME]`` that fits the snapshot's cluster, the flags that select it."""
     named = tables_of(typed.settings(names_of(snapshot)), typed.session.execution)
     # with --engine, --cluster would not be the name of a table
     return [{"cluster": name, "engine": None, "namespace": snapshot.tags.namespace} for name in named]
 
 
 def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> Flags:
-    """Return the flags for a command that only reads the snapshot, preferring a configured table."""
+    """Return the flags that name the snapshot's cluster, for a command that only reads the snapshot.
+
+    A configured cluster is named by its table, which also supplies `via`. `member` is the pod or host that
+    the snapshot was taken from, "" if unknown.
+    """
     flags = _implied_flags(typed, snapshot, member)
     if named := _table_flags(typed, snapshot):
         flags.pop("via", None)
@@ -245,8 +260,9 @@ def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> F
 def _infer_target(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
     """Return the flags for the target of a restore that names only a snapshot.
 
-    The target is the only table of the snapshot's cluster, or the very server or directory that the snapshot
-    was taken from. Otherwise InvalidInput is raised: equal names alone could select the wrong server.
+    The target is the only configured cluster that fits the snapshot. If none fits, it is the very server or
+    directory (`member`) that the snapshot was taken from. In any other case, and with ``--from-cluster``,
+    InvalidInput is raised: equal names alone could select the wrong server.
     """
     run = typed.session.execution
     named = _table_flags(typed, snapshot)
@@ -268,7 +284,11 @@ def _infer_target(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags
 
 
 def _is_source(candidate: Inputs, snapshot: Snapshot, member: str) -> bool:
-    """Return whether `candidate` is provably the server or directory that the snapshot was taken from."""
+    """Return whether `candidate` is provably the server or directory that the snapshot was taken from.
+
+    Only then may a restore choose it as the target by itself. `member` is the place that the snapshot
+    records. A server is asked for its identifiers, which must match the snapshot's.
+    """
     run = candidate.execution
     request = candidate.cluster()
     if request.cluster.name in cluster_tables(candidate.settings.file, run):
@@ -283,7 +303,12 @@ def _is_source(candidate: Inputs, snapshot: Snapshot, member: str) -> bool:
 
 
 def restore_hint(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> str:
-    """Return a hint with commands that restore the snapshot, one for each plausible target."""
+    """Return a hint with commands that restore the snapshot, one for each plausible target.
+
+    The first that applies is offered: the configured clusters that fit, the cluster of that name in
+    Kubernetes, the original place on this host, or a copy of another host's data. `member` is the pod or host
+    that the snapshot was taken from, "" if unknown.
+    """
     if named := _table_flags(typed, snapshot):
         return "\n".join(map(typed.suggest, named))
     session = typed.session

@@ -37,6 +37,7 @@ def describe_work(work: Assignment, settings: Settings, complete: Callable[[str]
     """
 
     def advice(hint: str) -> list[str]:
+        """Format a hint as ``hint:`` and ``next:`` lines, with each command as short as possible."""
         lines = []
         for label, text in hint_lines(hint):
             if not text:
@@ -66,8 +67,9 @@ def describe_work(work: Assignment, settings: Settings, complete: Callable[[str]
 def identify_command(work: Assignment, settings: Settings, answer: Envelope) -> Assignment:
     """Return `work` with a key and the time of the last success, for a command that is not a job.
 
-    Such a command has no name, so its repository and its explicit selection identify it. It has no job
-    history either, so a backup that notifies records its last success in a state file.
+    By the key, notifications recognize later runs of the same work. A job has a name for that; here the
+    repository and the explicit selection stand in. There is no job history either, so a backup that sends
+    notifications records its last success in a state file.
     """
     given = _selection(settings, Origin.FLAG, Origin.ENVIRONMENT)
     work = replace(work, key=f"{work.key} {work.location or settings.file.path} {given}")
@@ -99,7 +101,8 @@ def _selection(settings: Settings, *origins: Origin) -> str:
 def _shorten_command(command: str, cluster: tuple[str, str, str], settings: Settings) -> str:
     """Shorten a suggested command: name the configuration's tables instead of the flags that they set.
 
-    For example, ``-c pg -n db`` becomes ``-c shop`` if the run uses the table ``[clusters.shop]``.
+    For example, ``-c pg -n db`` becomes ``-c shop`` if the run uses the table ``[clusters.shop]``. The
+    repository's flags are replaced first, then the cluster's. `cluster` is its engine, namespace and name.
     """
     if not command.startswith("hasteward "):
         return command
@@ -135,6 +138,7 @@ def _padded_flag(value: Resolved) -> str:
 
 
 def _remove_flags(command: str, options: Iterable[str]) -> str:
+    """Remove each of `options` from the command once. They have a space on both sides: ``" -n db "``."""
     for option in options:
         command = command.replace(option, " ", 1)
     return command
@@ -145,5 +149,6 @@ def _is_only_repository(settings: Settings) -> bool:
     name = _table_name(settings, "backups_path")
     if list(tables(settings.file, "repositories")) != [name]:
         return False
+    # the environment or the top of the file could still point to another repository
     defaults = resolve_job([settings.resolved("backups_path").setting], {}, os.environ, settings.file)
     return defaults.text("backups_path") in {"", name}

@@ -15,7 +15,10 @@ REMEDY = "start the server or correct `notify`, then: hasteward notify test"
 
 
 def notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> list[str]:
-    """Return a sentence for each server that does not answer. `urls` are by default those of `notify`."""
+    """Probe the notification servers without sending a message, and return a sentence for each problem.
+
+    `urls` defaults to the setting `notify`. Without the plugin that sends notifications, nothing is probed.
+    """
     plugins = inputs.execution.plugins
     if plugins.is_missing("notices"):
         return []
@@ -28,13 +31,13 @@ def notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> list[s
     problems = []
     for url in urls:
         answers = plugins.collect("probe", url=url, seconds=settings.seconds("notice_timeout"))
-        # the last plugin is the first that is asked to send
+        # The last answer counts, because its plugin would send the message. "" means no problem.
         if answers and answers[-1]:
             problems.append(f"failures would not be reported, because {answers[-1]}")
     return problems
 
 
 def warn_of_notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> None:
-    """Emit a warning for each of the `notify_problems`."""
+    """Warn of each notification server that does not answer. `urls` defaults to the setting `notify`."""
     for problem in notify_problems(inputs, urls):
         inputs.execution.warn("notify.unreachable", f"{problem}; {REMEDY}")

@@ -85,10 +85,11 @@ def unexpected_words(
     about_cluster: bool,
     takes_id: bool = False,
 ) -> BadUsage:
-    """Return the error for the words `extra`, which belong to no option.
+    """Return the usage error for the words `extra` in `arguments`, which belong to no option.
 
-    A single word is probably a snapshot id or a cluster's name. The hint then shows the corrected command
-    line, unless that contains a secret.
+    A single word is probably a snapshot id (if the command still `takes_id`) or a cluster's name (if it is
+    `about_cluster` and has none yet). The hint then shows the command line with the forgotten flag inserted,
+    unless it contains a secret.
     """
     is_id = takes_id and re.fullmatch("[0-9a-f]{8,64}|latest(-verified)?", extra[0])
     what, flag = ("the snapshot", "--snapshot") if is_id else ("the cluster's name", "-c")

@@ -17,7 +17,7 @@ _OF_COMMANDS = (
 )
 #: all flags that may precede the command
 LEADING = (*COMMON, SNAPSHOT, *_OF_COMMANDS)
-#: For `Command.ignores`, if the command changes or removes data: these do not say which data is meant.
+#: For `Command.ignores`, if the command changes or removes data. These select no data, so ignoring is safe.
 HARMLESS_FLAGS = frozenset({"force", "no_escrow", "restic_password", "heal_timeout", "delete_timeout"})
 #: For `Command.ignores`, if the command neither changes nor removes data.
 GLOBAL_FLAGS = HARMLESS_FLAGS.union(
@@ -26,7 +26,10 @@ GLOBAL_FLAGS = HARMLESS_FLAGS.union(
 
 
 def unused_flags(used: Iterable[Setting]) -> list[Setting]:
-    """Return the global flags whose names and spellings are not among `used`."""
+    """Return the global flags that a command with the settings `used` does not have, by name or spelling.
+
+    The parser adds them as hidden options, because scripts pass the same flags to every command.
+    """
     taken: set[str] = set()
     for setting in used:
         taken.update(word for word in (setting.name, setting.flag, setting.short) if word)

@@ -141,7 +141,11 @@ def _height(formatter: Any) -> int:
 
 
 def split(command: Command, settings: Sequence[Setting]) -> tuple[list[Setting], dict[str, list[Setting]]]:
-    """Return the flags that are the command's own or special to it, and the shared flags by subject."""
+    """Sort a command's options for ``--help``: return its own, and the shared ones by subject.
+
+    A shared option counts as the command's own if the command has a special help text (a note) for it, unless
+    that only says "Accepted ..." of an unused option. ``--dry-run`` needs no note for that.
+    """
     own: list[Setting] = []
     shared: dict[str, list[Setting]] = {}
     for setting in settings:

@@ -37,9 +37,11 @@ _ABOUT = "Triage, repair, backup and restore of database clusters."
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
-    """A parsed command line: the command, the given values, its positional arguments, and the options that
-    engines add to it. `known` has the settings of all commands and engines. `ignored` are the flags that
-    were given and have no effect.
+    """A parsed command line.
+
+    `command` is the command's name, and `verb` its definition. `given` are the values of the typed flags, and
+    `arguments` the positional ones. `settings` and `engines` are the options that the command accepts;
+    `known` are those of all commands and engines. `ignored` are the typed flags that have no effect.
     """
 
     command: str
@@ -159,6 +161,10 @@ class VerbCommand(TyperCommand):
     """A command for typer. Invoking it returns the `Invocation`; it does not run the command."""
 
     def __init__(self, command: str, catalog: Catalog) -> None:
+        """Declare the arguments and options of the command named `command`, including those of engines.
+
+        Global flags that it does not use become hidden options, so that they can be ignored with a warning.
+        """
         self.command = command
         self.verb = verb = catalog[command]
         self.settings = catalog.settings_of(command)
@@ -184,7 +190,11 @@ class VerbCommand(TyperCommand):
         )
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Replace ``--deep`` with ``--deep=yes``, because typer has no options with an optional value."""
+        """Rewrite the arguments that typer cannot handle, then parse them.
+
+        ``--deep`` becomes ``--deep=yes``, because typer has no options with an optional value. ``--help-all``
+        becomes ``--help``, and is remembered for `format_options`.
+        """
         bare = {setting.flag: f"{setting.flag}={setting.bare}" for setting in self.settings if setting.bare}
         self._wants_full_help = help_text.ALL in args
         return super().parse_args(ctx, replace_options(args, {**bare, help_text.ALL: "--help"}))
@@ -216,6 +226,7 @@ class VerbCommand(TyperCommand):
         settings = self.settings
         engines = self.engines
         if verb.plain and not given.get(verb.plain.unless.name):
+            # without its flag, as in `diff` without --rows, a simpler command runs instead
             settings = self._plain_settings(ctx, verb.plain, given)
             verb = verb.plain.command
             engines = {}
@@ -236,7 +247,10 @@ class VerbCommand(TyperCommand):
             given.setdefault(setting.name, value)
 
     def _plain_settings(self, ctx: Any, plain: PlainForm, given: Mapping[str, Any]) -> list[Setting]:
-        """Return the settings of the plain form, and refuse the flags that only the full command has."""
+        """Return the settings of a command's simpler form, such as ``diff`` without ``--rows``.
+
+        A `given` flag that only the full form has is a usage error.
+        """
         accepted = list(dict.fromkeys((*plain.command.settings, *BASIC)))
         for setting in (*self.settings, *self._of_engines):
             if setting.name in given and setting not in accepted:
@@ -265,8 +279,9 @@ class VerbCommand(TyperCommand):
         return words
 
     def _bare_cluster_name(self, ctx: Any, given: Mapping[str, Any]) -> str:
-        """Return the one extra word as the cluster's name, if the command allows that. Else raise
-        BadUsage.
+        """Return the cluster's name if it was typed without ``-c``, as the only word that no option took.
+
+        Raises BadUsage if the command does not allow that, has a cluster already, or got several such words.
         """
         about_cluster = self.verb.about_cluster and not self.verb.arguments
         unnamed = "cluster" not in given and ctx.find_root().params.get("cluster") is None
@@ -341,7 +356,7 @@ class Group(TyperGroup):
         help_text.commands(formatter, self._specs(), self._catalog.plugins().clashes)
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Extend typer's "Did you mean" to our commands, which it has not imported."""
+        """Find the command that `args` begins with. For an unknown one, make the error suggest another."""
         name = self.prefix + args[0]
         if not self._catalog.is_group(name) and self._catalog.spec(name) is None:
             if not ctx.resilient_parsing:  # completion prints no errors
@@ -349,6 +364,7 @@ class Group(TyperGroup):
             for spec in self._catalog.specs().values():
                 if name in spec.suggest_for:
                     ctx.fail(f"No such command {args[0]!r}. Did you mean {spec.name!r}?")
+            # typer takes its "Did you mean" from these keys, so no command has to be imported
             self.commands = cast("dict[str, Any]", dict.fromkeys(self.list_commands(ctx)))
         return super().resolve_command(ctx, args)
 

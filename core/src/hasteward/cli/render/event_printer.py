@@ -17,7 +17,7 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
-#: warnings about hooks, messages and our own state, and about a repository in danger: no result has them
+#: Warnings that even a quiet run prints, because its result does not mention them.
 _SHOWN_WHEN_QUIET = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
 
 
@@ -34,6 +34,11 @@ class EventPrinter(Recorder):
         monotonic: Callable[[], float],
         dry_run: bool = False,
     ) -> None:
+        """Print the events of the run with the id `run`.
+
+        `now` dates the events, and `monotonic` measures durations. With `dry_run` the plan is not printed
+        here, because it is the command's answer.
+        """
         super().__init__(command, run, now=now)
         self._console = console
         self._monotonic = monotonic
@@ -49,7 +54,7 @@ class EventPrinter(Recorder):
         self.quiet = False
 
     def show(self, event: Event, line: Line) -> None:
-        """Print an event in the requested format."""
+        """Print an event in the requested format. `line` is the same event in its form for JSON output."""
         if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_SHOWN_WHEN_QUIET)):
             return
         if self._console.mode is OutputMode.JSONL:
@@ -107,7 +112,7 @@ class EventPrinter(Recorder):
                 pass
 
     def keep_last(self, lines: int = 1000) -> None:
-        """Keep only the last events, and print timestamps: the output of a long run is read as a log."""
+        """Prepare for a long run: keep only the last `lines` events in memory, and timestamp each message."""
         super().keep_last(lines)
         self._console.clock = self._now
 

@@ -11,7 +11,11 @@ from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 
 
 def _scope_flags(gap: BackupGap) -> str:
-    """Return the flags that restore only what has shrunk: the other databases and paths have newer data."""
+    """Return the flags that limit a suggested restore to the database or path that has shrunk.
+
+    The others have newer data, which must stay. If the backup has shrunk as a whole (no `subject`), flags are
+    needed only if the last good backup has fewer paths than are selected now.
+    """
     if not gap.subject:
         return "".join(f" --path {shlex.quote(path)}" for path in gap.last_without_paths)
     flag = "--path" if gap.subject.startswith("/") else "--database"
@@ -19,7 +23,10 @@ def _scope_flags(gap: BackupGap) -> str:
 
 
 def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
-    """Yield the advice below an open gap: restore, back up again or accept. `flags` name the cluster."""
+    """Yield the lines that say what to do about data that a backup lacks: restore, back up again or accept.
+
+    `flags` name the cluster in the suggested commands.
+    """
     yield from indented_hint(gap.hint)
     if gap.last_without_time:
         good = gap.last_without[:8]

@@ -65,7 +65,7 @@ def _is_hasteward_command(words: list[str]) -> bool:
     if not verb:
         return rest == ["--help"]
     if installed()[verb].arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
-        rest = rest[1:]  # skip the positional argument
+        rest = rest[1:]  # skip the positional argument; "with" is none, but continues a sentence
     if not rest:
         return True
     return rest[0].startswith("-") and not _lacks_value(verb, rest[-1])

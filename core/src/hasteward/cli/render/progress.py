@@ -34,7 +34,8 @@ class Meter(Protocol):
 def format_progress(event: Progress, taken: float) -> str:
     """Format progress after `taken` seconds: ``1.2 GiB of about 3.0 GiB, 40 %, 12.1 MiB/s, 2 min left``.
 
-    If the estimate was exceeded, it is left out, together with the remaining time.
+    If the estimated total (`about`) is unknown or exceeded, the elapsed time is shown instead. If the event
+    has a `share`, the finished fraction of all work, the percentage and the time left come from that.
     """
     if event.share:
         return f"{size(event.done)}, {int(event.share * 100)} % of the work{_time_left(event.share, taken)}"
@@ -54,7 +55,7 @@ def _time_left(share: float, taken: float) -> str:
 
 
 class LineMeter:
-    """Prints a line every ten seconds, for logs."""
+    """Passes a line of progress to `say` every ten seconds, for output that is not a terminal."""
 
     def __init__(self, say: Callable[[str], None], monotonic: Callable[[], float]) -> None:
         self._say = say
@@ -67,7 +68,8 @@ class LineMeter:
         now = self._monotonic()
         if event.phase != self._phase:
             self._phase = event.phase
-            if not event.share:  # a share counts from 0, whatever was printed since
+            # With a share already done, the phase only resumes after a message, and keeps its start time.
+            if not event.share:
                 self._begun = self._shown = now
         if now - self._shown < _EVERY_SECONDS:
             return
@@ -95,7 +97,8 @@ class LiveMeter:
         if event.phase != self._phase:
             self.close()
             self._start(event.phase)
-            if not event.share:  # a share counts from 0, whatever was printed since
+            # With a share already done, the phase only resumes after a message, and keeps its start time.
+            if not event.share:
                 self._begun = self._monotonic()
         if self._bar is not None and self._task is not None:
             text = format_progress(event, self._monotonic() - self._begun)

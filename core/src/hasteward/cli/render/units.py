@@ -51,8 +51,10 @@ def width(text: str) -> int:
 
 
 def wrapped(line: str, columns: int) -> list[str]:
-    """Wrap a line between words, and indent the rest to its last column. A line with a command to paste is
-    not wrapped.
+    """Wrap a line between words, for a terminal that is `columns` wide. Commands to paste are not wrapped.
+
+    A table row continues below its last cell that starts in the left 70 % of the terminal. Any other line
+    continues with two more spaces of indentation.
     """
     if isinstance(line, Verbatim) or width(line) <= columns or _PASTE.match(line):
         return [line]

@@ -80,7 +80,7 @@ def backup_contains(manifest: Manifest, databases: Sequence[str], table: str) ->
     described = catalog[databases[0]] if isinstance(catalog, dict) else None
     match described:
         case {"tables": dict() | list() as tables}:
-            # after a migration, the catalog of an earlier version may lack what was dumped
+            # In a backup by an earlier release, the catalog may lack a table that a migration had just made.
             return table in tables or f"table {table}" in _part_names(manifest, databases[0])
         case {"counts": {"tables": 0}}:
             return False

@@ -35,9 +35,10 @@ def by_cluster(entries: Iterable[SnapshotEntry]) -> Iterator[list[SnapshotEntry]
 
 
 def _lineages(identities: Sequence[str]) -> list[set[str]]:
-    """Group identity tags, given newest first, into one set for each cluster.
+    """Group the identity tags of backups, given newest first, into one set for each real cluster.
 
-    They are ordered by their position instead of a date, because a clock may have been wrong.
+    One cluster can have several tags, because an upgrade changes some identifiers. The position in the list
+    stands in for the backup's time, because a clock may have been wrong.
     """
     return lineages(enumerate(reversed(identities)))
 
@@ -51,7 +52,7 @@ def by_selection(backups: Iterable[SnapshotEntry]) -> dict[str, list[SnapshotEnt
 
 
 def by_series(entries: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
-    """Group backups by series. The series with the newest backup comes first."""
+    """Group backups into series: one list for each cluster and selection, the most recent series first."""
     positions = {entry.snapshot.id: position for position, entry in enumerate(entries)}
     all_series: list[list[SnapshotEntry]] = []
     for cluster_backups in by_cluster(entries):
@@ -60,7 +61,10 @@ def by_series(entries: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
 
 
 def was_compared(entry: SnapshotEntry) -> bool:
-    """Return whether the backup could list the earlier backups to compare itself with them."""
+    """Return whether the backup was compared with the earlier backups when it was made, to find lost data.
+
+    A backup that could not list them has recorded that as the gap `NOT_COMPARED`.
+    """
     return all(gap.code != NOT_COMPARED for gap in entry.gaps)
 
 
@@ -84,7 +88,10 @@ def current_gaps(series: Sequence[SnapshotEntry]) -> tuple[BackupGap, ...]:
 
 
 def open_gaps(entries: Sequence[SnapshotEntry]) -> list[BackupGap]:
-    """Return the current gaps that nobody has accepted, of all series that have not ended."""
+    """Return the gaps (data missing from the latest backups) that still need a person's attention.
+
+    Left out are accepted gaps, and those of a selection that the jobs no longer back up.
+    """
     by_id = {}
     for series in _active_series(entries):
         for gap in _unaccepted_gaps(series):
@@ -99,7 +106,8 @@ def _unaccepted_gaps(series: Sequence[SnapshotEntry]) -> list[BackupGap]:
 def needed_for_gaps(entries: Sequence[SnapshotEntry]) -> dict[str, str]:
     """Return the backups that a prune must keep because of open gaps, as a map from id to reason.
 
-    These are the last backup without each gap, and the backup that records the gap if the newest does not.
+    The last backup without a gap is kept because it still has the missing data. If the newest backup does not
+    record the gap, the backup that does is kept too; otherwise the gap would be forgotten.
     """
     needed: dict[str, str] = {}
     for series in _active_series(entries):
@@ -114,7 +122,10 @@ def needed_for_gaps(entries: Sequence[SnapshotEntry]) -> dict[str, str]:
 
 
 def _active_series(entries: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
-    """Yield the series of proven backups that have not ended; as a shortcut, none if no entry has a gap."""
+    """Yield the proven backups of each cluster and selection that is still backed up, to look for gaps in.
+
+    If no entry has a gap, nothing is yielded, which saves the grouping.
+    """
     if not any(entry.gaps for entry in entries):
         return
     backups = (entry for entry in entries if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP)
@@ -127,9 +138,10 @@ def _active_series(entries: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEn
 
 
 def has_ended(series: Sequence[SnapshotEntry], cluster_backups: Sequence[SnapshotEntry]) -> bool:
-    """Return whether every scheduled job that made this series has since moved on to another selection.
+    """Return whether no more backups are expected of a `series`, the backups with one selection.
 
-    Both lists are newest first. A series that was made only by hand never ends.
+    That is so if every scheduled job that made them has since backed up the cluster with another selection. A
+    series that was made only by hand never ends. Both lists are newest first.
     """
     jobs = {entry.snapshot.tags.schedule_name for entry in series} - {""}
     if not jobs:

@@ -68,7 +68,10 @@ class ConfiguredRetention:
 
 
 def widen_policy(policy: Policy, other: Policy, rules: Iterable[str], now: datetime) -> Policy:
-    """Return `policy`, with each field named in `rules` taken from `other` if that keeps more backups."""
+    """Return `policy`, with each field named in `rules` taken from `other` if that keeps more backups.
+
+    This keeps a prune by hand from removing what a configured retention (`other`) would keep.
+    """
     wider = {}
     for rule in rules:
         values = getattr(policy, rule), getattr(other, rule)

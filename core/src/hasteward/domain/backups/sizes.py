@@ -48,7 +48,7 @@ class Sizes:
     @property
     def fingerprint(self) -> str:
         """A digest of all names and rough sizes. If two backups share it, nothing has gone or halved."""
-        # Half of a number has one binary digit less.
+        # The bit length stands for the rough size: it always changes when a size halves.
         magnitudes = [f"{name} {length.bit_length()}" for name, length in sorted(self.by_name.items())]
         return digest(*magnitudes)
 
@@ -108,12 +108,15 @@ def label(name: str, *, is_database: bool) -> str:
 
 
 def path_of(entry: str) -> str:
-    """Return the backed-up path that an entry is in."""
+    """Return the backed-up directory that a top-level file or folder is in: ``/srv`` for ``/srv/www``."""
     return entry.rpartition("/")[0]
 
 
 def sizes_of(manifest: Manifest) -> Sizes:
-    """Read the sizes from a manifest of any release."""
+    """Return the sizes of a backup's databases, directories and their top-level entries, from its manifest.
+
+    The entries are None if the manifest has no `file_sizes`, as in those of earlier releases.
+    """
     dumped: Counter[str] = Counter()
     for section in manifest.sections:
         dumped[section.name] += section.length
@@ -164,6 +167,7 @@ def losses(before: Sizes, after: Sizes) -> list[SizeLoss]:
     remaining = after.by_name
 
     def losses_among(sizes: Mapping[str, int]) -> list[SizeLoss]:
+        """Return a loss for each of these earlier sizes of which the later backup has less than half."""
         return [
             SizeLoss(name, length, remaining.get(name), is_database=name in before.databases)
             for name, length in sizes.items()
@@ -198,10 +202,11 @@ def is_fluctuating(history: Sequence[int]) -> bool:
 
 
 def is_steady(history: Sequence[int]) -> bool:
-    """Return whether a database or path has had about the same size lately, and does not fluctuate.
+    """Return whether a database or path had a stable size, so that its shrinking deserves an alert.
 
-    `history` holds its sizes, newest first, with 0 where it was absent. Two backups are enough, because a
-    short retention may leave no more.
+    `history` holds its sizes before that, newest first, with 0 where it was absent. None of the last three
+    may be below half of the newest, and the size must never have halved and recovered. Two sizes are enough,
+    because a short retention may keep no more backups.
     """
     recent = history[:_STEADY_BACKUPS]
     return len(recent) > 1 and not has_shrunk(min(recent), recent[0]) and not is_fluctuating(history)

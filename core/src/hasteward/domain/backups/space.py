@@ -43,10 +43,11 @@ class Space:
 
 
 def expected_growth(snapshots: Iterable[Snapshot], now: datetime) -> int:
-    """Estimate the bytes that each series adds in its next three backups, or in two days if that is more.
+    """Estimate by how many bytes the repository will soon grow, to warn before its disk is full.
 
-    The first backup of a series is ignored, because it stores everything. The median is used so that a single
-    large backup does not count.
+    Each cluster and selection counts with its next three backups, or those of two days if they are more. Its
+    first backup is ignored, because that stores everything. Of the recent ones the median is used, so that a
+    single large backup does not count.
     """
     series: dict[Hashable, list[tuple[timedelta, int]]] = defaultdict(list)
     for snapshot in sorted(snapshots, key=lambda snapshot: (snapshot.time, snapshot.made or snapshot.time)):

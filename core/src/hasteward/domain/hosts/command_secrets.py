@@ -83,7 +83,7 @@ def _secret_arguments(words: Sequence[str], position: int) -> Iterator[str]:
     """Yield the secret in the word at `position`, if the surrounding words show that it holds one.
 
     Examples: ``echo SECRET | ...``, ``-u USER -p SECRET``, ``sshpass -p SECRET``, ``--token SECRET`` and
-    ``CLIENT -pSECRET``. In ``docker compose -pNAME``, the value is a project name.
+    ``CLIENT -pSECRET``. ``docker compose -pNAME`` is exempt, because that value is a project name.
     """
     word = words[position]
     earlier = [PurePosixPath(before).name for before in words[:position]]

@@ -69,7 +69,11 @@ class Container:
         return name[:_LONGEST_NAME].rstrip("-") or "container"
 
     def _stable_name(self) -> str:
-        """Return the Swarm or Compose service, with the replica's number unless it is 1; else `name`."""
+        """Return a name that stays the same when the container is recreated.
+
+        That is its Swarm or Compose service, with the replica's number unless it is 1; otherwise its own
+        name. `cluster_name` strips a trailing hyphen.
+        """
         if self.slot:
             service, _, number = self.slot.rpartition(".")
             return f"{service}-{number}" if number.isdigit() and number != "1" else service

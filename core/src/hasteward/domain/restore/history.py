@@ -70,7 +70,8 @@ class Restores:
                 _HistoryEntry(str(when), str(run), bool(undo), bool(live)) for when, run, undo, live in rows
             ]
         except (ValueError, TypeError):
-            # A damaged history must not stop a restore. An unknown last run keeps an undo from guessing.
+            # A damaged history must not stop a restore. A placeholder is recorded as the last run, so that
+            # a plain undo refuses instead of guessing which restore was the last.
             return cls.read("", by_run.values()).swapped("(not known)", "an unknown time")
         recorded_runs = {entry.run for entry in stored}
         unrecorded = [
@@ -91,9 +92,9 @@ class Restores:
 
     @property
     def subjects_text(self) -> str:
-        """The `subjects` as they are stored, in JSON.
+        """The JSON that stores which databases and cluster each run has worked on.
 
-        They are stored apart from `text`, because earlier releases accept no new fields there.
+        It is stored apart from `text`, because earlier releases accept no new fields there.
         """
         needed = self._needed_runs()
         rows = {run: astuple(subject) for run, subject in self.subjects.items() if run in needed}
@@ -107,7 +108,7 @@ class Restores:
         """
         recent = [entry.run for entry in self.entries[-_RECENT_ENTRIES:]]
         needed = {*self.undoable, self.last, *recent}
-        # However busy its neighbours are, an undo must still find a cluster's last run.
+        # Many runs of other clusters on the same server must not push out a cluster's last run.
         last_of_cluster: dict[str, str] = {}
         last_of_database: dict[str, str] = {}
         for entry in self.entries:
@@ -121,7 +122,10 @@ class Restores:
         return needed.union(last_of_cluster.values(), last_of_database.values())
 
     def with_subjects(self, text: str) -> Restores:
-        """Return a copy with the subjects from a stored `subjects_text`. Empty or damaged text is ignored."""
+        """Return a copy that knows the databases and cluster of each run, from a stored `subjects_text`.
+
+        Empty or damaged text is ignored.
+        """
         subjects = dict(self.subjects)
         try:
             for run, (databases, cluster, claimed) in json.loads(text).items():
@@ -151,11 +155,17 @@ class Restores:
         return ""
 
     def begun(self, run: str, job: str) -> Restores:
-        """Return a copy that records `run` as a restore that has begun, but has changed no live data yet."""
+        """Return a copy that records `run` as a restore that has begun, but has changed no live data yet.
+
+        `job` is the run's start time, `Run.job`.
+        """
         return self._with_entry(_HistoryEntry(job, run, undo=False, live=False))
 
     def swapped(self, run: str, job: str, *, undo: bool = False) -> Restores:
-        """Return a copy that records `run` as the latest restore, or `undo`, that changes live data."""
+        """Return a copy that records `run` as the latest restore, or `undo`, that changes live data.
+
+        `job` is the run's start time, `Run.job`.
+        """
         return self._with_entry(_HistoryEntry(job, run, undo, live=True))
 
     def _with_entry(self, new: _HistoryEntry) -> Restores:
@@ -169,7 +179,7 @@ class Restores:
         return tuple(runs[runs.index(run) + 1 :] if run in runs else runs)
 
     def to_undo(self) -> str:
-        """Return the run that a plain ``hasteward undo`` reverts: the last run, or "" if there is no need.
+        """Return the run that a plain ``hasteward undo`` reverts: the last one, or "" if nothing is to undo.
 
         Raises Refused if that run's kept data is gone, or if only an older restore can be undone. An undo
         must never go back further by accident.

@@ -46,7 +46,10 @@ class KeptData:
 
     @property
     def database(self) -> str:
-        """The database or schema that `of` names; "" if it names something else."""
+        """The database or schema that the data belongs to: ``shop`` if `of` is "database shop"; else "".
+
+        A folder, for example, has none.
+        """
         noun, _, name = self.of.partition(" ")
         return name if noun in {"database", "schema"} else ""
 
@@ -88,7 +91,8 @@ class Unwanted:
     def choose(self, listed: Sequence[KeptData], now: datetime) -> tuple[KeptData, ...]:
         """Return the part of the `listed` kept data that is to be discarded.
 
-        Raises InvalidInput for a name that is not listed, or that belongs to a user's live database.
+        A database that a restore left incomplete is live, and the user's. Only ``--mark`` selects it, to
+        remove its "incomplete" mark. Naming it raises InvalidInput, and so does a name that is not listed.
         """
         incomplete = {data.name: data for data in listed if data.kind is KeptKind.INCOMPLETE}
         if self.mark is not None:

@@ -43,16 +43,21 @@ class ServerShare:
         return not (self.selection.databases or self.selection.exclude_databases)
 
     def subject(self, databases: Iterable[str]) -> RunSubject:
-        """Return what to record about a run of this cluster on `databases`."""
+        """Return the record that ties a restore or undo of `databases` to this cluster of a shared server.
+
+        A copy under a new name, or a database outside the cluster's selection, makes the record `claimed`:
+        the run's data then counts as this cluster's, whatever is selected.
+        """
         names = tuple(sorted(set(databases)))
         selected = all(self.selection.holds(name) for name in names)
         return RunSubject(names, self.cluster, claimed=self.claims or not selected)
 
     def owns(self, database: str, subject: RunSubject | None) -> bool:
-        """Return whether the data that a run has left of `database` belongs to this cluster.
+        """Return whether the data that a restore has kept of `database` belongs to this cluster.
 
-        It does if the cluster selects the database, or if the run (`subject`) claimed it for this cluster.
-        `database` is "" if the name is unknown; then the run as a whole decides.
+        It does if the cluster selects the database, or if the restore (`subject`, None if unknown) claimed it
+        for this cluster, as ``--as`` does. If `database` is "" (unknown), it is enough that the restore may
+        have worked on any of the cluster's data.
         """
         if not database:
             return self.concerns(subject)
@@ -73,10 +78,11 @@ class ServerShare:
     def require_undoable(
         self, run: str, databases: Iterable[str], subject: RunSubject | None, *, named: bool
     ) -> None:
-        """Raise Refused if undoing `run` would change `databases` of another cluster.
+        """Raise Refused if undoing `run` would change `databases` of another cluster on the same server.
 
-        A run that the user has `named` may go beyond the selection if it was made for this cluster. So may
-        a run without a subject: earlier releases did not record for which cluster they added a copy.
+        `subject` records what the run worked on, and for which cluster; runs of earlier releases have None.
+        If the user has `named` the run's id, it is allowed anyway, provided that the run was this cluster's
+        or has no such record.
         """
         outside = sorted({name for name in databases if not self.owns(name, subject)})
         if not outside:

@@ -66,9 +66,9 @@ def record_tags(
 ) -> Iterator[dict[str, str]]:
     """Yield the tags of the records that store the result of one repository check.
 
-    `hurt` are the ids of damaged backups; many ids are spread over several records. `settles` are the runs
-    whose records are superseded. Only the last record names them, so that an interrupted check clears no
-    damage.
+    `verdict` is `DAMAGED` or `SOUND`, and `packs` are the prefixes of the damaged pack files. `hurt` are the
+    ids of damaged backups; many ids are spread over several records. `settles` are the earlier checks that
+    this one supersedes. Only the last record names them, so that an interrupted check clears no damage.
     """
     ids = sorted(hurt)
     for start in range(0, len(ids) or 1, _IDS_PER_RECORD):

@@ -100,6 +100,7 @@ class StoredGap:
         )
         if good is None:
             return gap
+        # If directories were added since the good backup, a restore from it must name those that it has.
         paths = {name for name in selection_of(selection) if name.startswith("/")}
         shared_paths = paths.intersection(good.selection)
         restorable = () if shared_paths == paths else tuple(sorted(shared_paths))

@@ -292,6 +292,7 @@ def _with_gaps(
 
     @functools.cache
     def link_last_good_backup(gap: StoredGap, path: str, identity: str, selection: str) -> BackupGap:
+        """Return the gap for display, with the last usable backup of this series that does not have it."""
         earlier_without_gap = (
             entry
             for entry in usable.until(gap.good_time, path=path, identity=identity, selection=selection)
@@ -327,6 +328,10 @@ def _annotate_entries(
     }
 
     def annotate(entry: SnapshotEntry) -> SnapshotEntry:
+        """Return the entry with its expected restore time, its damage and its predecessor.
+
+        A backup made after damaged pack files were found is `suspect`, because it may reuse their data.
+        """
         snapshot = entry.snapshot
         if not (damage or entry.verdict or snapshot.path in newest_drills or snapshot.id in predecessors):
             return entry  # copying an entry is slow, and most have nothing to add
@@ -342,9 +347,10 @@ def _annotate_entries(
 
 
 def _damaged_ids(listing: Sequence[SnapshotEntry], damage: records.KnownDamage | None) -> set[str]:
-    """Return the full ids of the snapshots that a check has recorded as damaged.
+    """Return the full ids of the snapshots that a repository check has recorded as damaged.
 
-    A damaged snapshot file is recorded by its manifest's id, and may still be listed from restic's cache.
+    The manifest's id is compared too. A backup whose own snapshot file is damaged is recorded under that id,
+    and restic may still list it from its cache.
     """
     if damage is None:
         return set()
@@ -388,7 +394,7 @@ def _forecast(entry: SnapshotEntry, drill: tuple[float, int] | None) -> float | 
 
 
 def _newest_verdicts(snapshots: Iterable[Snapshot]) -> dict[str, DrillVerdict]:
-    """Return the newest verdict of a restore test for each `subject` tag.
+    """Return the result of the newest restore test of each backup, keyed by its `verdict_subject`.
 
     A result that this version does not know is ignored.
     """

@@ -28,7 +28,8 @@ def position(snapshot: Snapshot, followers: Times = ()) -> Times:
     """Return the key that sorts backups in the order in which they were really made, oldest first.
 
     Normally the snapshot's time decides. For a snapshot dated by a clock that was ahead, `followers` holds
-    the times of the backups known to be newer, and the key sorts right before theirs.
+    the times of the backups known to be newer. The end marker makes it sort right before them: ``(follower,
+    own time, END)`` is less than the follower's ``(follower, END)``.
     """
     return (*followers, snapshot.time, _END_OF_TIME)
 
@@ -50,10 +51,11 @@ def follows_tag(listed: Iterable[Snapshot], tags: SnapshotTags, path: str, time:
 
 
 def followers(backups: Iterable[tuple[Snapshot, str]], now: datetime | None) -> dict[str, Times]:
-    """Return, by snapshot id, the times of the backups that are newer than it despite an earlier date.
+    """Map each snapshot id to the times of backups that were made after it, but have an earlier date.
 
-    `position` needs these times to sort backups whose clock was wrong. `backups` are pairs of a snapshot and
-    its `follows` tag. Each cluster is ordered separately.
+    `position` needs these times to sort backups whose clock was wrong; normally there are none. `backups` are
+    pairs of a snapshot and its `follows` tag. Each cluster is ordered separately. With `now`, dates in the
+    future are corrected too.
     """
     clusters: dict[Hashable, list[tuple[Snapshot, str]]] = defaultdict(list)
     for snapshot, follows in sorted(backups, key=lambda backup: backup[0].time):
@@ -65,11 +67,14 @@ def followers(backups: Iterable[tuple[Snapshot, str]], now: datetime | None) -> 
 
 
 def _followers_in_cluster(backups: Sequence[tuple[Snapshot, str]], now: datetime | None) -> dict[str, Times]:
-    """Return, by snapshot id, the times that sort a misdated backup right before its follower.
+    """Return, by snapshot id, the prefix for `position` that corrects a date which is too late; else ().
 
-    `backups` are one cluster's snapshots with their `follows` tags, sorted by date. A backup's follower is
-    the first backup whose tag names its run. A backup dated after `now` that no tag names is placed before
-    the last plausibly dated backup, but only if that backup has no tag and so could not have named it.
+    `backups` are one cluster's snapshots, sorted by date. Each has a `follows` tag, which names the runs that
+    existed already but had a later date. A named backup is moved right before the first backup that names it,
+    its follower.
+
+    A backup without that tag names nothing. If the last backup up to `now` is such a backup, it is taken as
+    the follower of the unnamed backups that are dated in the future.
     """
     by_id: dict[str, Times] = {}
     follower_positions: dict[str, Times] = {}

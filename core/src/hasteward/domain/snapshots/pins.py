@@ -39,9 +39,10 @@ class Pin:
 
     @classmethod
     def on(cls, backup: Snapshot, now: datetime, reason: str, gaps: Iterable[str] = ()) -> Pin:
-        """Return a new pin on `backup`.
+        """Return a new pin, which protects `backup` from pruning because later backups have lost data.
 
-        Its period never begins before the backup's time, so that a clock that is behind does not shorten it.
+        Accepting all the `gaps` (ids) releases it early. Its period never begins before the backup's time, so
+        that a clock that is behind does not shorten it.
         """
         return cls(
             path=backup.path,

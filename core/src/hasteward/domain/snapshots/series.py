@@ -50,12 +50,12 @@ class _IdentitySpan:
 def lineages(backups: Iterable[tuple[float, str]], *, for_removal: bool = False) -> list[set[str]]:
     """Group the identity tags of backups under one name into one set for each real cluster.
 
-    `backups` are pairs of time and identity tag, oldest first. A cluster keeps some of its identifiers
-    through a change such as a major upgrade. So does a clone, but then the original is still backed up at the
-    same time.
+    `backups` are pairs of time and identity tag, oldest first. Two tags that share some identifiers are one
+    cluster if one follows the other, as after a major upgrade. If both were backed up in the same period, one
+    is a clone, and they are kept apart.
 
-    A backup with fewer identifiers, because they could not be read, joins the cluster that it does not
-    contradict. With `for_removal` (pruning) that is too uncertain, and the backup is counted separately.
+    A tag that only lacks identifiers, because they could not be read, joins the cluster that it does not
+    contradict. For a prune (`for_removal`) that is too uncertain if their periods overlap.
     """
     spans: dict[str, _IdentitySpan] = {}
     for time, identity in backups:
@@ -76,11 +76,11 @@ def lineages(backups: Iterable[tuple[float, str]], *, for_removal: bool = False)
 
 
 def _continues(span: _IdentitySpan, cluster: Sequence[_IdentitySpan], *, for_removal: bool) -> bool:
-    """Return whether the backups of `span` come from the same cluster as the earlier spans in `cluster`.
+    """Return whether `span`, a period of backups with one identity tag, belongs to `cluster`'s earlier ones.
 
-    They do not if all comparable identifiers differ. Nor do they if some identifiers differ and both were
-    backed up during the same period, which indicates a clone. With `for_removal`, any overlap in time
-    separates them.
+    It does not if all comparable identifiers differ. Nor does it if some identifiers differ and both were
+    backed up during the same period, which indicates a clone. For a prune (`for_removal`), any overlap in
+    time separates them, so that one cluster's backups never displace another's.
     """
     identifiers = from_tag(span.identity)
     newest = max(cluster, key=lambda earlier: earlier.last)

@@ -32,7 +32,10 @@ class DrillVerdict:
 
 
 def verdict_subject(tree: str, manifest_tree: str) -> str:
-    """Return the value of the tag that says which snapshot a verdict is about."""
+    """Return the tag value that ties the result of a restore test to a backup.
+
+    It consists of restic's tree ids, because a copy in another repository keeps those, but not snapshot ids.
+    """
     return f"{tree}-{manifest_tree}"
 
 

@@ -145,7 +145,7 @@ def try_creating(context: EngineContext, namespace: str, body: Json) -> None:
     resource = _KINDS[body["kind"]]
     try:
         refusal = _create_with_adjustments(context.kubernetes.try_create, resource, namespace, body)
-    except ApiConflict:  # it was admitted before
+    except ApiConflict:  # it exists already, so it was admitted
         return
     if refusal is None:
         return
@@ -188,8 +188,8 @@ def _create_with_adjustments(
 def _adjust_to_refusal(body: Json, message: str) -> Json:
     """Return the pod with its resources or its user adjusted to the API server's refusal `message`.
 
-    A pod that writes to a member's volumes is returned unchanged: resources that are not enough for that pod
-    would not be enough for the member afterwards.
+    A pod that writes to a member's volumes is returned unchanged. It has the member's own resources, so if it
+    is refused, the member could not start afterwards either.
     """
     if any(not claim.get("readOnly") for claim in _pvc_volumes(body)):
         return body

@@ -407,11 +407,11 @@ def is_helper(body: Mapping[str, Any]) -> bool:
 
 
 def abandoned_helpers(context: EngineContext, cluster: ClusterRef) -> list[str]:
-    """Return the names of the helper pods that dead runs have left on `cluster`.
+    """Return the names of the helper pods that dead runs have left on `cluster`, for the caller to delete.
 
-    Every ended pod counts, because it stays until somebody deletes it. A running pod may belong to a triage,
-    which holds no Lease. So it counts only if its creator is known to be dead and it mounts a PVC; other
-    running pods end by themselves.
+    Every ended pod counts, because it stays until somebody deletes it. A running pod may belong to a live
+    triage, which holds no Lease. So it counts only if its creator is known to be dead and it occupies a PVC;
+    other running pods end by themselves.
     """
     labels = _LABELS | _cluster_labels(cluster)
     selector = ",".join(f"{key}={value}" for key, value in labels.items())
@@ -427,9 +427,10 @@ def abandoned_helpers(context: EngineContext, cluster: ClusterRef) -> list[str]:
 
 
 def _is_abandoned(body: Json) -> bool:
-    """Return whether the process that created a helper pod is dead, or is this process and is done with it.
+    """Return whether no run uses this helper pod any more.
 
-    A pod without the holder annotation was created by version 0.1.0, and counts as abandoned.
+    That is so if the process that created it is known to be dead, or if this process created it and has
+    finished with it. A pod that names no creator is from version 0.1.0, and counts as abandoned.
     """
     annotations = body["metadata"].get("annotations") or {}
     holder = str(annotations.get(_HOLDER) or "")

@@ -122,6 +122,7 @@ class Lease:
     """A held Lease, renewed in the background until it is released."""
 
     def __init__(self, context: EngineContext, cluster: ClusterRef, body: Json) -> None:
+        """Start renewing `body`, the Lease object that this run has just acquired."""
         self._context = context
         self._cluster = cluster
         self._body = body

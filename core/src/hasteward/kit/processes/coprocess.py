@@ -23,6 +23,7 @@ class Coprocess:
     """
 
     def __init__(self, stream: ExecStream, what: str) -> None:
+        """Talk to the program behind `stream`. `what` names it in error messages."""
         self._stream = stream
         self._what = what
         self._stdout = b""
@@ -75,7 +76,7 @@ def coprocess(
     """Run a program for the duration of the block, and yield a `Coprocess` to talk to it.
 
     The program must exit when its input ends, which also happens if hasteward is killed. `what` names the
-    program in messages. `feed` is as in `upload`.
+    program in messages. `feed` is secret text, such as a password, that it reads from `FED_DESCRIPTOR`.
     """
     with open_stream(context, place, coprocess_argv(argv, run=context.run.id, fed=bool(feed))) as stream:
         send_feed(stream, feed)

@@ -42,7 +42,8 @@ exit 0
 def end_orphans(context: EngineContext, pod: Place) -> list[str]:
     """Kill the streams that dead runs have left in `pod`, and return the ids of those runs.
 
-    The caller's lock proves that those runs are dead, so nothing is killed if the run holds no lock.
+    The caller's lock proves that those runs are dead, so nothing is killed if the run holds no lock. A
+    scratch folder is this run's own, and has no streams of others.
     """
     if is_scratch(pod) or context.is_unlocked:
         return []

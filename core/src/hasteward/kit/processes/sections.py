@@ -39,7 +39,10 @@ class _BufferedSink:
 
     @property
     def reads_sections(self) -> bool:
-        """Whether the sink parses the sections itself, so that no manifest has to name their parts."""
+        """Whether the sink consumes the dump section by section, instead of storing it with a manifest.
+
+        Such a sink has a method ``begin``. Work that only serves the manifest can then be skipped.
+        """
         return self._begin is not None
 
     @property
@@ -83,7 +86,10 @@ class _BufferedSink:
         return was_buffering
 
     def restart(self, without: Sequence[str], changing: Sequence[str]) -> bool:
-        """Discard the whole dump so far, as in `SectionWriter.restart`. Return False if the sink cannot."""
+        """Discard the whole dump so far, to begin it again. Return False if the sink cannot do that.
+
+        The new dump lacks the databases in `without`, and may lack rows of those in `changing`.
+        """
         if not hasattr(self._sink, "restart"):
             return False
         self.drop()
@@ -151,7 +157,10 @@ class SectionWriter:
         self._sink.release()
 
     def text(self, kind: str, name: str, data: bytes, *, closing: _Closing | None = None) -> None:
-        """Write `data`, which was captured with proof, as a section. `closing` is as in `stream`."""
+        """Write `data`, a short output that is already proven complete, as a section of the dump.
+
+        `closing` gets the last bytes, and returns how many of them a restore leaves out.
+        """
         digest = TailDigest(self._algorithm)
         digest.update(data)
         offset = self._sink.position
@@ -180,7 +189,8 @@ class SectionWriter:
 
         `closing` is called with the last 512 bytes, and returns how many of them a restore leaves out (see
         `Section.closing`). `title` returns a name for the heading lines of an SQL dump, so that damage can be
-        reported by table. `watch` is called with the bytes too, unless no manifest will be stored.
+        reported by table. `watch` sees each piece of the output, to collect facts for the manifest; it is not
+        called if no manifest is stored. `memory_limit` caps the command's memory in bytes; 0 is no limit.
         """
         what = f"the dump of {kind} {name}".rstrip()
         with start_download(
@@ -210,11 +220,16 @@ class SectionWriter:
     ) -> str:
         """Write the output of a command that is already running as a section, and return its stderr.
 
-        The options are as in `stream`. With `appendix`, the section ends before the first zero byte of the
-        output, and `appendix` is called with the bytes after it. The same proof covers both.
+        Raises Unproven unless the last bytes contain `end_marker`. Three callbacks serve the manifest, as in
+        `stream`: `closing` counts the last bytes that a restore leaves out, `title` names the parts of an SQL
+        dump, and `watch` sees each piece of the section.
+
+        With `appendix`, the section ends before the first zero byte of the output, and `appendix` is called
+        with the bytes after it. The same proof covers both.
         """
 
         def write(data: bytes | memoryview) -> None:
+            """Write to the sink. If a manifest will be stored, let `watch` collect its facts too."""
             self._sink.write(data)
             if watch and not self._sink.reads_sections:
                 watch(data)
@@ -238,7 +253,7 @@ class SectionWriter:
         """Write a section that is cut out of a longer `download` from `pod`. Yields the write function.
 
         The section is proven only once `download` has returned. If `download` raises, the dump MUST drop the
-        section, or fail.
+        section, or fail. `title` names the parts of an SQL dump, such as tables, from their heading lines.
         """
         offset = self._sink.position
         digest = self._new_digest(pod, title)
@@ -254,8 +269,9 @@ class SectionWriter:
     def _new_digest(self, pod: Place, title: _Title | None) -> TailDigest:
         """Return the digest for a new section, which computes no more than is needed.
 
-        With `title`, it also records the section's parts for the manifest. If no manifest is stored and the
-        bytes come through a local pipe, which loses nothing, it keeps only the last bytes.
+        For a manifest it also records the section's parts, such as tables, if there is a `title` function to
+        name them. A sink that `reads_sections` stores no manifest. If its bytes also come through a local
+        pipe, which loses nothing, only the last bytes are kept, to check the end marker.
         """
         if title and not self._sink.reads_sections:
             return PartsDigest(self._algorithm, title, self._parts_left)

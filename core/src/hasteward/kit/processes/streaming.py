@@ -88,14 +88,14 @@ class _Ending:
 
 
 def stream_mark(place: Place, host: Host | None = None, via: HostRef | None = None) -> str:
-    """Return the mark in the command line of the streams that run under one Lease, or one lock on a host.
+    """Return the word that marks the command lines of all processes started under one Lease or host lock.
 
-    The next holder of the Lease or lock finds a dead run's processes by this mark.
+    The next holder of that Lease or lock kills the processes that still have the mark. So the mark is a
+    digest of what identifies the lock:
 
-    A pod belongs to one cluster, and so to one Lease. The mark includes the pod, because the containers of a
-    node may share a PID namespace. The lock of a host depends on the machine, the user, the folder of the
-    locks (one per ``$HOME``) and the prefix, so the mark is a digest of these. A backup shares that lock with
-    the backups of other clusters (`via` has a reader), so a digest of its cluster is appended.
+    * In Kubernetes: the pod, which belongs to one Lease. Other pods' processes may be visible from it.
+    * On a host: the machine, the user, the folder of the lock files, and the command prefix.
+    * If runs for several clusters share the host's lock, as backups do: also this run's target, `via.reader`.
     """
     if isinstance(place, HostRef):
         folder = str(getattr(host, "locks", ""))
@@ -119,8 +119,9 @@ def _mark_for_run(context: EngineContext, place: Place) -> str:
 
 
 def is_scratch(place: Place) -> bool:
-    """Return whether `place` is a scratch folder that this run made on this machine; see
-    `HostRef.scratch`.
+    """Return whether `place` is a scratch server's folder that this run made on this machine.
+
+    Its streams are local pipes, which lose nothing, so their digests need no comparison.
     """
     return isinstance(place, HostRef) and place.scratch
 
@@ -192,6 +193,11 @@ class _Receiver:
     def __init__(
         self, write: _Write, digest: Digest | TailDigest | None, nonce: str, prompt: int = 0
     ) -> None:
+        """Pass a stream's data to `write`, and to `digest` unless that is None.
+
+        `nonce` identifies the trailer at the stream's end. The first `prompt` bytes are passed on promptly;
+        later ones are collected into large pieces.
+        """
         self._hold = TrailerHold(prompt=prompt)
         self._write = write
         self._digest = digest
@@ -285,6 +291,7 @@ class Download:
     """A command that `start_download` has started. Until `finish` reads it, it blocks on full pipes."""
 
     def __init__(self, stream: ExecStream, place: Place, what: str, nonce: str) -> None:
+        """Wrap a started stream. `what` names it in errors, and `nonce` identifies its trailer."""
         self.place = place
         self.what = what
         self._stream = stream
@@ -294,7 +301,7 @@ class Download:
         """Pass the command's whole output to `write`, and return the proof that it is complete.
 
         Raises RunFailed if the command failed, and Unproven if the output is cut off or its digest differs.
-        `prompt` is as in `download`.
+        The first `prompt` bytes are passed on promptly; later ones are collected into large pieces.
         """
         receiver = _Receiver(write, digest, self._nonce, prompt)
         ending = _Ending()
@@ -325,7 +332,8 @@ def start_download(
 ) -> Iterator[Download]:
     """Start the command of a `download` without reading its output yet. Leaving the block ends the command.
 
-    This lets several commands run side by side, in one thread and without a buffer.
+    This lets several commands run side by side, in one thread and without a buffer. `what` names the stream
+    in errors, `feed` is text for its standard input, and `memory_limit` is in bytes (0: no limit).
     """
     nonce = secrets.token_hex(NONCE_BYTES)
     arguments: _WrapperArguments = {
@@ -338,6 +346,7 @@ def start_download(
         wrapped = local_argv(argv, "download", **arguments, memory_limit=memory_limit)
     else:
         mark = _mark_for_run(context, pod)
+        # held: after its output, the process waits until we have read everything and close its input
         wrapped = download_argv(argv, **arguments, mark=mark, memory_limit=memory_limit, held=True)
     with open_stream(context, pod, wrapped) as stream:
         send_feed(stream, feed)
@@ -367,11 +376,16 @@ class _OutputCollector:
     """Collects the output of one short command, and proves it complete. `wrapped` is the command to start."""
 
     def __init__(self, context: EngineContext, question: Question, limit: int) -> None:
+        """Prepare to collect at most `limit` bytes of output, and build the command line to start.
+
+        `wrapped` runs the command and appends a trailer with our nonce, the exit status and a digest.
+        """
         self._question = question
         self._limit = limit
         self._stdout = bytearray()
         self._ending = _Ending()
         self._nonce = secrets.token_hex(NONCE_BYTES)
+        # no digest yet: only the trailer says which algorithm the other side has
         self._receiver = _Receiver(self._append, None, self._nonce)
         arguments: _WrapperArguments = {
             "run": context.run.id,
@@ -422,7 +436,7 @@ def capture(
     """Run a short command in `pod` and return its proven output, whatever its exit status.
 
     Raises Unproven for an incomplete answer (which must become Unread, never a fact) and for one of more
-    than `limit` bytes.
+    than `limit` bytes. `feed` is text for the command's standard input, such as a password.
     """
     answer = _OutputCollector(context, Question(pod, argv, feed), limit)
     with open_stream(context, pod, answer.wrapped) as stream:

@@ -72,6 +72,11 @@ class Workers:
         work: int,
         about: int | None = None,
     ) -> None:
+        """Prepare to run `size` pieces at a time. After a failure, `stop` must end their server sessions.
+
+        For the progress, `work` is the total that the pieces will pass to `advance`, and `about` the
+        estimated total of bytes.
+        """
         self.size = size
         self._total_bytes = about
         self._context = context
@@ -142,7 +147,7 @@ class Workers:
                 self._context.reporter.emit(Progress("restore", self._sent_bytes, self._total_bytes, share))
 
     def __enter__(self) -> Self:
-        self.advance(0)
+        self.advance(0)  # show the progress from 0 %
         return self
 
     def __exit__(

@@ -41,7 +41,10 @@ def open_repair(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> O
 
 
 def abandoned_scratch(kubernetes: Kubernetes, source: FoundCluster, now: datetime) -> tuple[str, ...]:
-    """Return the scratch clusters of `source` whose runs are dead. Raises the Api* errors."""
+    """Return the names of the temporary clusters that dead runs have made from `source` and left behind.
+
+    A live run holds the Lease of its scratch cluster. Raises the Api* errors.
+    """
     clusters = [replace(source.cluster, name=name) for name in source.scratch_clusters]
     return tuple(cluster.name for cluster in clusters if not _live_holder(kubernetes, cluster, now))
 

@@ -161,7 +161,7 @@ class StoredJournal:
 
     @property
     def held(self) -> str:
-        """Why the last undo has kept a fence; "" if it has not, or if an act has followed."""
+        """Why the last undo has left a member fenced, to protect its data; "" if not, or after a new act."""
         return str(self._body["data"].get(_HELD, ""))
 
     def treatment(self, place: int) -> StoredTreatment:
@@ -169,7 +169,7 @@ class StoredJournal:
         return StoredTreatment(self, place)
 
     def under(self, context: EngineContext) -> None:
-        """Use `context` for all further writes of the journal."""
+        """Use `context` for all further writes, when a new repair continues in an earlier run's journal."""
         self._context = context
 
     def take_over(self) -> None:
@@ -236,15 +236,15 @@ class StoredTreatment:
         self._set_state(index, ActState.POSTPONED)
 
     def release(self, index: int) -> None:
-        """Record that a later act has undone this one on the way forward."""
+        """Record that a later act has undone act `index` as planned, for example by lifting its fence."""
         self._set_state(index, ActState.RELEASED)
 
     def taken_back(self, index: int) -> None:
-        """Record that the act is undone."""
+        """Record that a rollback has undone act `index`."""
         self._set_state(index, ActState.UNDONE)
 
     def give_up(self) -> None:
-        """Record that the treatment is not to be finished."""
+        """Record that the treatment must be undone and not finished, as others have changed the cluster."""
         self._store(self.record.given_up())
 
     def _set_state(self, index: int, state: ActState, memo: Mapping[str, str] | None = None) -> None:

@@ -61,6 +61,7 @@ def remove_abandoned_folders(context: EngineContext, parent: Path | None = None)
 
 def _remove_if_abandoned(context: EngineContext, folder: Path) -> None:
     """Remove a scratch folder of this user if no run can be using it. Raises OSError if it is locked."""
+    # root runs its scratch servers as nobody
     owners = {0, NOBODY} if os.getuid() == 0 else {os.getuid()}
     name = _NAME.fullmatch(folder.name)
     if not name or folder.lstat().st_uid not in owners:
@@ -69,7 +70,7 @@ def _remove_if_abandoned(context: EngineContext, folder: Path) -> None:
         return  # its run may be about to lock it
     with lock_folder(folder):
         if _is_shared(folder):
-            return
+            return  # on a network file system, another machine's lock cannot be seen
         # Earlier releases, whose folders have shorter names, took no lock.
         release_takes_lock = bool(name["locks"])
         if release_takes_lock or _has_no_guard(context, folder):
@@ -93,7 +94,7 @@ def _remove_dead_local_recoveries(context: EngineContext) -> None:
 def remove_dead_recoveries(context: EngineContext, host: HostRef) -> None:
     """Remove the recovery folders on `host` that are neither in use nor kept, and stop their servers."""
     for folder in find_folders(context, host):
-        if not folder.mark:
+        if not folder.mark:  # a kept folder has a mark, and a folder in use is not listed
             _remove(context, host, folder.path, folder.owner)
 
 
@@ -114,9 +115,10 @@ def _is_shared(folder: Path) -> bool:
 
 
 def _has_no_guard(context: EngineContext, folder: Path) -> bool:
-    """Return whether no guard process of an earlier release can still be using this scratch folder.
+    """Return whether a scratch folder of an earlier release, which took no lock, is surely abandoned.
 
-    A guard does not show which folder is its own, so a living guard protects all folders in its TMPDIR.
+    A live run has a guard, the shell process that deletes its folder at the end. A guard does not show which
+    folder is its own, so any living guard protects all folders in its TMPDIR.
     """
     status = folder.stat()
     is_in_container = Path("/proc/self/ns/pid").stat().st_ino != _FIRST_NAMESPACE
@@ -127,7 +129,11 @@ def _has_no_guard(context: EngineContext, folder: Path) -> bool:
 
 
 def _may_guard(process: Path, folder: Path, owner: int) -> bool:
-    """Return whether `process` (``/proc/PID``) is an earlier release's guard whose TMPDIR holds `folder`."""
+    """Return whether `process` (``/proc/PID``) may belong to a live run that uses the scratch `folder`.
+
+    It may if it is the clean-up shell (guard) of an earlier release, runs as the uid `owner`, and sees the
+    folder in its TMPDIR. A denied read raises, so that the folder stays.
+    """
     try:
         if process.stat().st_uid != owner or _EARLIER_GUARD not in (process / "cmdline").read_bytes():
             return False

@@ -119,7 +119,7 @@ def in_a_pod(
     be able to reach any of them. Yields None if the plan was not approved.
     """
     kind.check(options)
-    # the volume is made with just this size, so it gets the whole reserve
+    # The pod's volume gets exactly the estimated size, so even a small server needs the full margin.
     kind = replace(kind, empty_size=max(kind.empty_size, _MIN_SPACE))
     namespace = scratch_namespace(options)
     image = options.image or helper.image

@@ -121,9 +121,9 @@ def scratch_folder(
 
 
 def require_scratch_space(context: EngineContext, room: int, *, beside: HostRef, user: str = "") -> None:
-    """Raise Refused if a recovery's `scratch_folder` would not have `room` bytes free.
+    """Raise Refused if a recovery's scratch folder on the host `beside` would not have `room` bytes free.
 
-    This is for the recovery's plan, so no folder is created.
+    This is for the recovery's plan, so no folder is created. Root checks as `user`, by default nobody.
     """
     host = as_user(context, beside, user or str(NOBODY))
     answer = capture(context, host, ["sh", "-c", _RECOVERY_PARENT])
@@ -139,8 +139,10 @@ def require_scratch_space(context: EngineContext, room: int, *, beside: HostRef,
 
 
 def _no_space_error(folder: str, free: int, room: int, beside: HostRef | None) -> HastewardError:
-    """Return the error for too little space: Untried for a restore test, Refused for a recovery
-    (`beside`).
+    """Return the error for a scratch `folder` that has less than the needed `room`.
+
+    `beside` is the host of a recovery, which is Refused. None means a restore test, which is Untried, because
+    the lack of space says nothing about the backup.
     """
     state = f"{folder} has {size(free)} free"
     hint = f"set TMPDIR to a folder with more space{_how_to_set_tmpdir(beside)}"
@@ -158,9 +160,10 @@ def _how_to_set_tmpdir(beside: HostRef | None) -> str:
 
 
 def like_scratch(context: EngineContext, beside: HostRef, user: str, programs: str) -> HostRef:
-    """Return a host with the user and the PATH that `scratch_folder` would use, without creating a folder.
+    """Return the host `beside` with the user and PATH of a scratch server, without creating its folder.
 
-    A plan uses it to run the scratch server's programs.
+    A plan uses it to try the server's programs. Root becomes `user` (by default nobody), and the folder
+    `programs`, unless it is "", comes first in PATH.
     """
     host = as_user(context, beside, user or str(NOBODY))
     prefix = command_line(host.prefix, ["sh", "-c", _WITH_PATH, "sh", programs])

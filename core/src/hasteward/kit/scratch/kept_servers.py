@@ -75,7 +75,7 @@ def discard_scratch(
         # Check as the folder's owner too: root in a container may not inspect other users' processes.
         for place in dict.fromkeys((host, as_user(context, host, owners[data]))):
             answer = capture(context, place, ["sh", "-c", _PRINT_USER, "sh", data.name])
-            user = answer.stdout.decode().strip()
+            user = answer.stdout.decode().strip()  # "a client session", "process 812" or ""
             if user:
                 raise Refused(
                     f"{data.name} in {host} is in use by {user}",

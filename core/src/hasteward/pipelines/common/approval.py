@@ -38,6 +38,7 @@ def guarded(
         check_lock = _refuse_without_lock
 
         def approve(plan: Plan) -> bool:
+            """Have the plan confirmed, then protect the snapshot from a prune, and lock the cluster once."""
             nonlocal check_lock
             if not confirm_plan(plan):
                 return False
@@ -88,6 +89,7 @@ def with_shared_host(
         return context
     layout = engine.layout(context.options)
     target = " ".join((str(cluster), layout.file, *layout.selection))
+    # with a `reader`, `Host.lock` shares the host with runs for other targets
     return replace(context, via=replace(context.via, reader=target))
 
 

@@ -59,7 +59,9 @@ class _ObserverThread:
         return call
 
     def join(self, began: float) -> None:
-        """Wait for all queued calls. No call can be queued afterwards."""
+        """Let the thread end after its queued calls, and wait for them. The time limit counts from
+        `began`.
+        """
         self._calls.put(None)
         if self._last is not None and not self.has_timed_out:
             self.wait(self._last, began)

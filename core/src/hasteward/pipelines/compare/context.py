@@ -35,7 +35,10 @@ def _concerns_comparison(event: Event) -> bool:
 
 
 def comparison_context(context: EngineContext, database: str) -> EngineContext:
-    """Return a context that approves the plan of a dump without showing it."""
+    """Return the context in which an engine dumps the live `database` only to compare its rows.
+
+    No backup is made, so the dump's plan is approved unseen, no lock is held, and its events are filtered.
+    """
     reporter = _ComparisonReporter(context.reporter)
     return replace(
         context, approve=lambda _plan: True, reporter=reporter, databases=(database,), is_unlocked=True

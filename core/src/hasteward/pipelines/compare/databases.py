@@ -18,7 +18,11 @@ _SUGGESTED = 3
 
 
 def choose_databases(manifest: Manifest, asked: CompareParameters, command: str) -> tuple[str, ...]:
-    """Return the named databases, or else all of the cluster's that have tables."""
+    """Return the databases to compare: the named ones, or else all of the cluster's that have tables.
+
+    Raises InvalidInput if there is none, or if a flag such as ``--table`` needs a single database. The hint
+    then repeats the user's `command` with ``--database``.
+    """
     if asked.databases:
         return asked.databases
     names = tuple(filter(asked.selection.holds, _with_tables(manifest)))

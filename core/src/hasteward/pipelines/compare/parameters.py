@@ -57,7 +57,7 @@ class CompareParameters:
         return ""
 
     def command_line(self, command: str) -> str:
-        """Append these arguments to `command`, except those of a recovery."""
+        """Return `command` with these arguments appended, for a hint. ``--at`` and its like are left out."""
         words = list(self.snapshots)
         if self.instance is not None:
             words += ["-i", str(self.instance)]

@@ -74,7 +74,11 @@ class ComparisonRun:
     _manifests: dict[str, Manifest] = field(default_factory=dict)
 
     def run(self) -> CompareResult:
-        """Compare, and write the script. A prune cannot remove the snapshots meanwhile."""
+        """Compare the rows of both sides; with ``-o``, also write the SQL script that puts missing rows back.
+
+        A past moment or a member's captured files are first turned into a dump. A prune cannot remove the
+        snapshots meanwhile. A dry run only shows the plan.
+        """
         chosen = self._choose()
         with ExitStack() as holds:
             self._hold(chosen, holds)
@@ -99,7 +103,10 @@ class ComparisonRun:
                 raise
 
     def _choose(self) -> list[SnapshotEntry]:
-        """Return the stored snapshots. All that can be checked before a recovery is checked here."""
+        """Return the existing snapshots that the user asks to compare, not a moment still to be recovered.
+
+        Capabilities, privileges and database names are checked here, because a recovery can take hours.
+        """
         history = self.history
         asked = self.asked
         references = references_of(history, asked)
@@ -137,7 +144,11 @@ class ComparisonRun:
             take_hold()
 
     def _dumps(self, chosen: Sequence[SnapshotEntry]) -> list[SnapshotEntry] | None:
-        """Turn the moment and the captures into dumps. None in a dry run that would have to make one."""
+        """Return a dump for each side that is not the live data, because only dumps can be compared.
+
+        A past moment is recovered, and a member's captured files are extracted. Returns None in a dry run
+        that would have to do either.
+        """
         approve = partial(self._approve, is_live=self._is_live(chosen))
         context = replace(self.history.context, approve=approve, is_unlocked=True)
         history = replace(self.history, context=context)
@@ -167,7 +178,10 @@ class ComparisonRun:
         return recover_snapshot(history, options, asked.command_line(self.command))
 
     def _approve(self, plan: Plan, *, is_live: bool) -> bool:
-        """Show a plan that provides the dumps, with the steps that follow it."""
+        """Append the comparison's own steps to a `plan` that gets the dumps, and ask for its approval.
+
+        `is_live` means that one side is the live data.
+        """
         steps = list(plan.steps)
         if is_live:
             steps.append(Step(f"read the live data of {self.history.cluster}"))

@@ -34,7 +34,11 @@ class SnapshotReference:
 
 
 def references_of(history: ClusterHistory, asked: CompareParameters) -> list[SnapshotReference]:
-    """Return the stored snapshots that are asked for. A moment is not among them."""
+    """Return a reference for each stored snapshot that the user asks to compare.
+
+    ``-i N`` adds that member's latest diverged snapshot, unless a typed id is already of that member. The
+    default is the latest backup. A moment (``--at``) gets no reference, because it is not stored yet.
+    """
     references = [SnapshotReference(name) for name in asked.snapshots]
     listed = entries(history.repository.snapshots()) if references else []
     for index, reference in enumerate(references):
@@ -51,7 +55,11 @@ def references_of(history: ClusterHistory, asked: CompareParameters) -> list[Sna
 
 
 def live_owner(history: ClusterHistory, command: str, lineage: Lineage) -> SnapshotOwner | None:
-    """Identify the live cluster, to choose among its own backups. Return None if the engine cannot do so."""
+    """Identify the live cluster, so that ``latest`` means its own backup and not one of the same name.
+
+    Returns None if the engine cannot identify it. `lineage` knows the cluster that its data was restored
+    from, whose backups count too. `command` is the user's command, for hints.
+    """
     identity = identify(history.engine, history.context, history.cluster)
     if identity is None:
         return None
@@ -67,9 +75,11 @@ def choose_side(
     owner: SnapshotOwner | None,
     command: str,
 ) -> SnapshotEntry:
-    """Return the proven dump or capture that `reference` means.
+    """Return the proven dump or capture that `reference` means, as one side of a comparison.
 
-    As in a restore, ``latest`` never means a backup of a namesake, whose rows would all seem to be missing.
+    ``latest`` must not mean a backup of another cluster with the same name, whose rows would all seem to be
+    missing. So `owner`, the identified live cluster, chooses; if it is None, the name must be unambiguous.
+    `command` is the user's command, for hints.
     """
     context = history.context
     chosen: LatestChooser = partial(owner.choose, context) if owner else partial(newest_unambiguous, command)

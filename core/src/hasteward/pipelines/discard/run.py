@@ -26,7 +26,7 @@ def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> li
     """Return the kept data within the cluster's selection, oldest first."""
     _require_hook(engine, "kept")
     listed = engine.hooks.kept(context=context, cluster=cluster)
-    if not engine.info.shares:
+    if not engine.info.shares:  # this engine also lists the data of other clusters on the same server
         listed = tuple(data for data in listed if context.share.owns(data.database, None))
     return sorted(listed, key=lambda data: (data.job, data.name))
 

@@ -33,9 +33,10 @@ def extract(
     *,
     confirm: Approve | None = None,
 ) -> SnapshotEntry | None:
-    """Return the proven dump of the capture `entry`, and make that dump if it does not exist yet.
+    """Return a proven dump of `entry`, a capture of a member's files, which cannot be restored as they are.
 
-    Return None if the plan was not approved. `confirm` replaces ``context.approve``.
+    Unless that dump exists already, the engine makes it with a scratch server, and it is saved with the
+    capture's job and time. Returns None if the plan was not approved. `confirm` replaces ``context.approve``.
     """
     spec = engine.require(Capability.EXTRACT)
     layout = engine.layout(context.options)

@@ -28,9 +28,10 @@ _MAX_SEARCHED = 5
 def suggesting_alternatives(
     history: ClusterHistory, options: RecoveryOptions, command: str
 ) -> Iterator[None]:
-    """Add the commands that the user can try next to an error of the recovery in the block.
+    """If the recovery in the block fails, add variants of the user's `command` to the error's hint.
 
-    If the recovery itself is not possible, the error also suggests the nearest backup.
+    If the recovery itself is not possible, the error also suggests the nearest backup. It does not if the
+    live server is the obstacle (`_RESTORE_GATES`), because restoring a backup would fail in the same way.
     """
     try:
         yield
@@ -48,7 +49,7 @@ def suggesting_alternatives(
 
 
 def target_flags(options: RecoveryOptions) -> str:
-    """Return the flags that ask for the same recovery again. A time like "10 minutes ago" is absolute."""
+    """Return the flags that repeat this recovery, for a hint. "10 minutes ago" becomes an absolute time."""
     target = options.target
     flags = ["--at", format_moment(target.time)] if target.time else ["--before", target.before]
     if options.keep:

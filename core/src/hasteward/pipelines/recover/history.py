@@ -41,6 +41,7 @@ class ClusterHistory:
     @cached_property
     def backups(self) -> list[SnapshotEntry]:
         """The cluster's own proven and undamaged backups, newest first."""
+        # None: the cluster's backups, not the snapshots of one diverged member
         wanted = dump_filter(self.engine.layout(self.context.options), self.cluster, None)
         intact = [
             entry for entry in list_backups(self.repository, wanted) if entry.proven and not entry.damaged
@@ -66,9 +67,10 @@ class ClusterHistory:
         )
 
     def precedes(self, backup: Snapshot, time: datetime | None) -> bool:
-        """Return whether the backup was made before the recovery target, whose `time` may be unknown.
+        """Return whether the backup was made before the recovery's target.
 
-        What the engine has found out about the backup overrules the backup's date.
+        `time` is None if the target is a transaction. The engine may have placed the backup before the target
+        (`earlier`) or after it (`later`), which overrules the backup's date.
         """
         is_dated_before = time is not None and backup.time <= time
         return backup.id in self.earlier or (is_dated_before and backup.id not in self.later)
