@@ -49,6 +49,7 @@ def share_due(now: datetime, last: datetime | None, days: int) -> Share:
     if days < 1:
         return NOTHING
     part_count = min(days, _MAX_PARTS)
+    # a "day" is the time for one part; it exceeds 24 hours only if there are more days than parts
     day_length = timedelta(days=days) / part_count
     today = (now - _EPOCH) // day_length
     last_read_day = today - 1 if last is None or last > now else (last - _EPOCH) // day_length
@@ -63,8 +64,9 @@ def share_due(now: datetime, last: datetime | None, days: int) -> Share:
 def share_to_reread(packs: Collection[str], due: Share) -> Share:
     """Return the parts to read in addition to `due`, so that earlier damage is checked again.
 
-    `packs` are the first bytes, in hex, of the names of the suspect files; restic assigns files to parts
-    by that byte. If there are too many parts, everything is read.
+    `packs` are the first bytes, in hex, of the names of the suspect files. Of N parts, restic puts a file
+    into part ``first byte % N + 1``, so with 256 parts each byte has its own. If too many parts are needed,
+    everything is read.
     """
 
     def is_due(first_byte: int) -> bool:

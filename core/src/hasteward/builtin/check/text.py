@@ -78,6 +78,7 @@ def _damaged_backups_table(data: RepositoryCheckData) -> Iterable[str]:
 
 
 def _what_was_read(data: RepositoryCheckData) -> str:
+    """Describe how much data the check has read, such as ``part 7 of 30 of the data was read``."""
     share = Share(data.read.parts, data.read.of)
     if data.read_again and not share.whole:
         due = f"{share} of the data and " if share.parts else ""

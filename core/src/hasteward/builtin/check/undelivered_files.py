@@ -19,9 +19,10 @@ _TRIED = re.compile(
 
 
 def undelivered(launcher: Launcher, stderr: str, error: HastewardError) -> dict[str, str]:
-    """Return the files (``data/3f…``) that the backend lists but does not deliver, with its last answers.
+    """Return the files (``data/3f…``) that the backend lists but does not deliver, with their last errors.
 
-    `stderr` is from a check that did not finish. Raises `error` unless particular files caused that.
+    This tells damaged files from an outage. `stderr` and `error` are from a check that did not finish. If no
+    such file explains that, `error` is raised again.
     """
     retrying = _unfinished_retries(stderr)
     answers: dict[str, str] = {}
@@ -47,6 +48,7 @@ def _unfinished_retries(stderr: str) -> dict[tuple[str, str], str]:
         if match := _TRIED.match(text):
             kind, short_id, answer = match.groups()
             retrying.pop((kind, short_id), None)
+            # a line without an error says that the retry has succeeded
             if answer:
                 retrying[kind, short_id] = answer
     return retrying

@@ -167,14 +167,15 @@ class CopyRequest:
             target.error = error
 
     def _init_hint(self, target: RepositoryRequest, hint: str) -> str:
-        """Rewrite the hint for a missing target so that it suggests ``init --from SOURCE`` where possible.
+        """Return `hint`, the advice for a missing target, with ``init --from SOURCE`` instead of ``init``.
 
         The target then gets the source's chunker, so that copies and its own backups share their data.
         """
         source = self.repository
         plain_init = command_for(target.location, target.words, "init")
+        # `words` is ``--backups-path LOCATION`` followed by `flags`; only `flags` if the URL has a password.
         if target.words == target.flags:
-            # its URL has a password and is not printed, so the command would create the source
+            # without the target's location, a pasted command would act on the source
             return hint.replace(plain_init, "use `hasteward init --from`")
         if source.words == source.flags or source.flags not in {(), target.flags}:
             return hint  # --from cannot say how to open the source

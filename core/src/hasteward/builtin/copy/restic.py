@@ -17,10 +17,11 @@ _PERCENTAGE = re.compile(rb"([0-9.]+)%  *\d+ / \d+ packs")
 
 
 def copy(source: Launcher, target: Launcher, sizes: Mapping[str, int], tell: Callable[[int], None]) -> None:
-    """Copy the snapshots with these full ids and sizes, in this order. `tell` receives the copied bytes.
+    """Copy snapshots in the order of `sizes`, which maps their full ids to their sizes in bytes.
 
-    A snapshot appears in the target only when it is complete. After a killed run, data that restic had
-    already added to the index, which it writes every 10 minutes, is not copied again.
+    `tell` is called with the bytes copied so far. A snapshot appears in the target only when it is complete.
+    After a killed run, data that restic had already added to the index, which it writes every 10 minutes, is
+    not copied again.
     """
     pair = reading_from(target, source)
     ids = list(sizes)
@@ -38,7 +39,8 @@ def _progress_listener(
 ) -> Callable[[bytes], None]:
     """Return a listener that estimates the copied bytes from restic's output, and passes them to `tell`.
 
-    Restic prints ``snapshot 1a2b3c4d of ...`` when it starts a snapshot, then ``50.00%  1 / 2 packs``.
+    `sizes` are the snapshots of this batch by id, and `bytes_before` is the total of earlier batches. Restic
+    prints ``snapshot 1a2b3c4d of ...`` when it starts a snapshot, then ``50.00%  1 / 2 packs``.
     """
     size_by_short_id = {snapshot_id[:8].encode(): size for snapshot_id, size in sizes.items()}
 

@@ -33,10 +33,11 @@ def missing_backups(
     wanted: SnapshotFilter,
     since: datetime | None = None,
 ) -> tuple[list[MissingBackup], int]:
-    """Return the backups that are not complete in `target`, newest first, and the number that are.
+    """Return the backups to copy to `target`, newest first, and the number that are complete there already.
 
-    Only backups of `source` that match `wanted` and are not older than `since` count. Recovered snapshots
-    count only if their type is asked for.
+    A backup is complete with its data, its manifest, its verdicts, and the records that pin it, accept its
+    gaps or retire its series. Only backups of `source` that match `wanted` and are not older than `since`
+    count. Recovered snapshots count only if their type is asked for.
     """
     present = {_copy_key(snapshot) for snapshot in target}
     by_id = {snapshot.id: snapshot for snapshot in source}
@@ -59,6 +60,7 @@ def missing_backups(
         own_verdicts = verdicts[verdict_subject(backup.tree, entry.manifest_tree)]
         proof = [by_id[entry.manifest_id], *own_verdicts] if entry.proven else []
         parts = tuple(part for part in (*new_records, *proof, backup) if _copy_key(part) not in present)
+        # several backups may share a record, which is copied only once
         present.update(map(_copy_key, new_records))
         if parts:
             missing.append(MissingBackup(backup, parts, entry.proven))
@@ -81,8 +83,9 @@ def _pins_to_copy(
 ) -> list[Snapshot]:
     """Return the pin records that must be copied with `backup`.
 
-    These are its own pins and, if the target lacks the backup, the pins that were in force when it was
-    taken: the target may have only an older backup, which the new copy would displace.
+    A pin protects the last backup before a data loss from pruning. A backup's own pins are always copied. If
+    it is new to the target (not `is_present`), so are the pins that were in force when it was taken:
+    otherwise the new copy would let a prune remove the target's older backup, which still has the lost data.
     """
     records = []
     for record, pin in pins:
@@ -95,7 +98,10 @@ def _pins_to_copy(
 def _lacking_pins(
     source: Sequence[Snapshot], present: set[Hashable]
 ) -> dict[str, list[tuple[Snapshot, Pin]]]:
-    """Return the unreleased pins that the target lacks, with their records, by the path of the backup."""
+    """Return the unreleased pins that the target lacks, with their records, by the path of the backup.
+
+    A pin protects a backup from pruning. `present` holds the `_copy_key` of each snapshot in the target.
+    """
     accepted = accepted_ids(source)
     pins = defaultdict(list)
     for record in source:

@@ -51,6 +51,7 @@ SNAPSHOT_IDS = per_run(
 
 
 def _manifests_work(inputs: Inputs) -> Work:
+    """Build the work of ``diff`` without ``--rows``, which compares two backups by their manifests."""
     from hasteward.builtin.diff.request import DiffRequest
     from hasteward.builtin.diff.text import diff
     from hasteward.domain.snapshots.listing import SnapshotFilter
@@ -73,6 +74,7 @@ def _recovery_target(inputs: Inputs) -> RecoveryTarget | None:
 
 
 def _rows_work(inputs: Inputs) -> Work:
+    """Build the work of ``diff --rows``. `inputs.typed` reads only flags, not variables or the file."""
     from hasteward.builtin.diff.row_text import row_diff
     from hasteward.builtin.diff.rows import RowDiffRequest
 

@@ -129,9 +129,7 @@ class DiffRequest:
         raise _too_few_backups(f"there is no proven backup of {newer.path} before {newer.short_id}")
 
     def _newest(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry:
-        """Return the newest matching proven backup. Raises InvalidInput unless exactly one cluster
-        matches.
-        """
+        """Return the newest matching proven backup. Raise InvalidInput unless just one cluster matches."""
         proven = [entry for entry in backups if entry.proven and self.wanted.matches(entry.snapshot)]
         if not proven:
             raise _too_few_backups("the repository holds no proven backup that matches")

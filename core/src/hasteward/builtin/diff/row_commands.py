@@ -15,9 +15,15 @@ from hasteward.ports.comparison import RowComparison
 def next_commands(
     comparison: RowComparison, *, database: str, asked: CompareParameters, command: str, is_branch: bool
 ) -> RowCommandsData:
-    """Return the commands for one database. `asked` names the snapshots by their ids."""
+    """Return the commands to suggest after one database was compared.
+
+    They repeat the comparison with ``--trust-key``, ``--changed`` or ``-o``, or review and apply the SQL
+    script if it was written already. `command` is their common beginning, and `asked` are this run's
+    arguments, with the snapshots named by id. `is_branch` means that the source is a diverged member's data.
+    """
     has_file = asked.file not in {"", STDOUT}
     file = asked.file if has_file else _file_name(database, asked.snapshots[0])
+    # `force` lets a repeated run replace the script that this run has written
     writing = replace(asked, databases=(database,), file=file, force=has_file)
     commands = RowCommandsData()
     if comparison.doubted_keys:
@@ -40,11 +46,13 @@ def next_commands(
 
 
 def _file_name(database: str, snapshot_id: str) -> str:
+    """Return the name to suggest for the SQL script, such as ``shop-4f2a9c1e.sql``."""
     plain_name = re.sub(r"\W", "_", database)
     return f"{plain_name}-{snapshot_id}.sql"
 
 
 def _most_changed_column(comparison: RowComparison) -> str:
+    """Return the ``TABLE.COLUMN`` that differs in the most rows, as an example for ``--changed``, or ""."""
     rows_by_column: dict[str, int] = {}
     for table in comparison.tables:
         if table.counts:

@@ -51,6 +51,7 @@ def row_diff(data: RowDiffData, paint: Paint) -> Iterator[str]:
 
 
 def _title(snapshot: ComparedSnapshotData) -> str:
+    """Name one side of the comparison: a diverged member's data, a recovered snapshot or a backup."""
     dated = f"{snapshot.id[:8]} of {moment(snapshot.time)}"
     if snapshot.instance is not None:
         return f"the branch of member {snapshot.instance} (snapshot {dated})"
@@ -60,10 +61,12 @@ def _title(snapshot: ComparedSnapshotData) -> str:
 
 
 def _counts(database: ComparedDatabaseData) -> dict[str, RowCountsData]:
+    """Return the row counts by table, without the tables that could not be compared."""
     return {compared.name: compared.counts for compared in database.tables if compared.counts}
 
 
 def _may_have_lost_rows(database: ComparedDatabaseData) -> bool:
+    """Return whether rows are missing, changed or in conflict, or not everything could be compared."""
     counts = _counts(database).values()
     if database.partial or len(counts) < len(database.tables):
         return True
@@ -90,6 +93,7 @@ def _tables(database: ComparedDatabaseData) -> Iterator[str]:
 
 
 def _notes(database: ComparedDatabaseData, paint: Paint) -> Iterator[str]:
+    """Yield the notes about each table. For a table without counts, they say why it was not compared."""
     for compared in database.tables:
         label = "note:" if compared.counts else paint.warn("not compared:")
         for note in compared.notes:

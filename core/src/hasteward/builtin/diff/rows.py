@@ -97,11 +97,13 @@ class RowDiffRequest(CompareParameters):
         permissions.require(run, self.cluster, engine, capability, leased=False)
 
     def _base_command(self) -> str:
+        """Return ``hasteward diff --rows`` with the cluster and repository, to begin suggested commands."""
         flags = self.cluster.flags + self.repository.words if self.flags is None else self.flags
         return self.cluster.command("diff", "--rows", flags=flags)
 
     def _data(self, run: Execution, result: CompareResult) -> RowDiffData:
         """Convert the comparison's result, and add the suggested commands for each database."""
+        # with the snapshots named by id, a suggested command compares the same data again
         pinned_parameters = by_ids(self, result.snapshots)
         databases = []
         for database in result.databases:
@@ -125,6 +127,7 @@ class RowDiffRequest(CompareParameters):
         sides = map(ComparedSnapshotData.of, result.snapshots)
         return RowDiffData(
             cluster=ClusterData.of(self.cluster.cluster),
+            # a dry run does not recover the past moment, so its snapshot does not exist
             source=None if run.dry_run and self.moment else next(sides),
             against=next(sides, None),
             latest=self.snapshots in {(), (LATEST,)} and self.instance is None and not self.moment,

@@ -45,7 +45,10 @@ def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | Hastew
 
 
 def _policy_repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
-    """Return the repository of the cluster's policy, the error from looking it up, or None if no policy."""
+    """Return the repository of the cluster's BackupPolicy, or None if it has no policy.
+
+    An error of the lookup is returned, so that `doctor` reports it as a failed check and goes on.
+    """
     from hasteward.cli.policy_repository import find_policy
 
     try:
@@ -94,6 +97,7 @@ def _work(inputs: Inputs) -> Work:
             ),
             doctor,
         )
+    # Without -c, every [clusters.NAME] table is checked. Those with `via` are outside Kubernetes.
     tables = [] if name else list(cluster_tables(file, inputs.execution).values())
     inputs_by_table = {
         table.name: cluster_inputs(table, inputs.execution) for table in tables if not table.problem
@@ -119,6 +123,7 @@ def _work(inputs: Inputs) -> Work:
         clusters=tuple(on_hosts.values()),
         only=name,
         unreachable=tuple(table.problem for table in tables if table.problem),
+        # None: try Kubernetes, but do not insist on a kubeconfig
         kubernetes=True if has_kubernetes_cluster else None,
         uncovered=uncovered,
         notify=notify,

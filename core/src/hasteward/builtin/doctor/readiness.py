@@ -40,6 +40,7 @@ def check_engines(
             text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
             yield None, Check("cluster", text, CheckStatus.PROBLEM, "hasteward get status -A")
 
+    # `unread` are the engines that failed to list their clusters, and so may have some
     may_have_clusters = {engine.info.name for engine, _ in (*clusters, *unread)}
     without_clusters = {engine.info.name for engine in searched_engines} - may_have_clusters
     for engine in engines:
@@ -117,6 +118,7 @@ def _check_discovered_cluster(
     engine: Engine,
     cluster: FoundCluster,
 ) -> Sequence[Check]:
+    """Return the checks of a cluster in Kubernetes; only its problem if discovery has found it invalid."""
     if cluster.problem:
         return (Check("cluster", cluster.problem, CheckStatus.PROBLEM),)
     return check_with_window(run, search.request(engine, cluster), repository)
@@ -127,7 +129,8 @@ def check_with_window(
 ) -> Sequence[Check]:
     """Return the engine's checks of a cluster, and a check of its point-in-time recovery window.
 
-    The window is not read if the engine ran checks and none of them passed.
+    If the engine ran checks and none passed, the cluster is taken to be unreachable, and the window is not
+    read.
     """
     checks = check_cluster(run, request)
     is_reachable = not checks or any(check.verdict is CheckStatus.OK for check in checks)

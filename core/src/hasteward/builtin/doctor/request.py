@@ -106,7 +106,10 @@ class DoctorRequest:
         return DoctorData((*graded, *self.notify, *self.uncovered))
 
     def _adjust_severity(self, check: CheckData) -> CheckData:
-        """Return the check, with a problem lowered to a warning if only a policy named the repository."""
+        """Lower a repository's problem to a warning if the repository was only taken from a BackupPolicy.
+
+        Such a repository may be reachable only inside Kubernetes, so this machine need not be able to use it.
+        """
         of_repository = not check.cluster and check.name in {"repository", "password", "space", "protection"}
         if self.repository_is_assumed and of_repository and check.state == "problem":
             return replace(check, state="warning")

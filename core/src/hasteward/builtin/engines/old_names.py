@@ -36,7 +36,10 @@ def old_names(module: str) -> dict[str, str]:
 
 
 def _public_name(full_name: str) -> str | None:
-    """Return ``hasteward.NAME`` if `full_name` reaches that public name through a private module of core."""
+    """Return ``hasteward.NAME`` if `full_name` is that same object in a private module of core, else None.
+
+    For example, an engine should write ``hasteward.Refused`` for ``hasteward.domain.errors.Refused``.
+    """
     module, _, name = full_name.rpartition(".")
     is_private_module = module.startswith("hasteward.") and module != "hasteward.app.front"
     if not is_private_module or not hasattr(hasteward, name):
@@ -59,6 +62,7 @@ def _source_files(module: str) -> Iterator[Path]:
 
 def _used_names(source: str) -> Iterator[str]:
     """Yield the full names that the source imports, or uses through an imported module."""
+    # source that can contain no outdated name is not worth parsing
     if not _SUSPECT.search(source):
         return
     tree = ast.parse(source)

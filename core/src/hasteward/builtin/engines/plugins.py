@@ -59,7 +59,8 @@ def _answer(inputs: Inputs) -> Answer:
             kind = "engine"
         else:
             kind = "plugin"
-        # A command whose name was taken by another plugin is left out.
+        # A command whose name was taken by another plugin is left out. Commands with a `mode` share their
+        # name on purpose, as ``serve`` and ``serve --local`` do.
         commands = tuple(
             spec.name
             for spec in plugin.commands

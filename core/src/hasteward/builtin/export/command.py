@@ -29,9 +29,9 @@ RAW = per_run(
 
 
 def takes_stdout(inputs: Inputs) -> bool:
-    """Return whether the file goes to standard output.
+    """Return whether ``-o -`` sends the file to standard output, so that the report must go to stderr.
 
-    Raises InvalidInput if a machine-readable result has to go there too.
+    A dry run writes no file. Raises InvalidInput if a machine-readable result needs standard output too.
     """
     from hasteward.app.output_file import STDOUT
 

@@ -127,9 +127,11 @@ class ExportRequest:
     def _choose_snapshot(
         self, run: Execution, engine: Engine, repository: Repository
     ) -> SnapshotEntry | None:
-        """Return the snapshot to export: a dump, captured files, or a dump that is made from them now.
+        """Return the snapshot to export.
 
-        Returns None in a dry run that would have to make the dump.
+        Of a diverged member, a repair may have saved raw files (a capture) instead of a dump. With `raw`,
+        these are exported; otherwise they are converted to a dump now. A dry run converts nothing, and then
+        returns None.
         """
         cluster = self.cluster.cluster
         capture = engine.info.capture
@@ -169,6 +171,7 @@ class ExportRequest:
             table=self.options.table,
             tell=run.recorder.emit,
         )
+        # the backup is of an empty or much smaller cluster that has taken an earlier one's name
         if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:
             run.warn("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
         if not is_capture(engine, entry):

@@ -127,12 +127,10 @@ def repository_name(request: RepositoryRequest) -> str:
 
 
 class Listings:
-    """A cache through which all plugins share one listing of each repository.
-
-    It waits at most `seconds` for a repository that does not answer.
-    """
+    """A cache through which all plugins share one listing of each repository."""
 
     def __init__(self, run: Execution, seconds: float) -> None:
+        """Create an empty cache. `seconds` is how long to wait for a repository that does not answer."""
         self._run = run
         self._stall_seconds = seconds
         self._by_location: dict[str, RepositoryContents] = {}

@@ -60,9 +60,9 @@ def listing(run: Execution, request: RepositoryRequest) -> Listing:
 
 
 def _fingerprint(location: str) -> str:
-    """Return a hash that changes with every file that a listing depends on.
+    """Return a hash of the repository's file metadata, which shows whether a cached listing is still valid.
 
-    Return "" unless the repository is a readable local directory.
+    Return "" unless the repository is a readable local directory; the cache is then not used.
     """
     folder = local_path(location)
     if folder is None:

@@ -103,9 +103,7 @@ class Fleet:
         return summary._replace(clusters=clusters)
 
     def shows(self, cluster: ClusterData | ClusterRef) -> bool:
-        """Return whether the cluster matches the filters `engine` and `namespace`. An empty filter matches
-        all.
-        """
+        """Return whether the cluster matches the filters `engine` and `namespace`; "" matches all."""
         return self.engine in {"", cluster.engine} and self.namespace in {"", cluster.namespace}
 
     def cluster(self, contents: RepositoryContents, name: str, now: datetime) -> FleetClusterRow:
@@ -130,7 +128,11 @@ class Fleet:
         assessments: Sequence[rules.SeriesAssessment],
         now: datetime,
     ) -> FleetClusterData:
-        """Return a cluster's row: the state of its worst series, and the figures of its last good backup."""
+        """Return a cluster's row: the state of its worst series, and the figures of its last good backup.
+
+        A series is the backups of one selection of data. `assessments` has one entry for each, the worst
+        first. `backups` are newest first.
+        """
         worst, *others = assessments
         reason = worst.reason
         if reason and others:
@@ -207,7 +209,11 @@ def _cluster_ref(cluster: ClusterData) -> ClusterRef | None:
 
 
 def _facts_of_all_series(assessments: Sequence[rules.SeriesAssessment]) -> Iterator[Fact]:
-    """Yield the facts of a cluster's series. If there are several, each schedule is named by its series."""
+    """Yield the facts of all backup series of a cluster.
+
+    If there are several series, each `Scheduled` fact gets its series' name, so that a message can say which
+    is late.
+    """
     for assessment in assessments:
         for fact in assessment.facts:
             if len(assessments) > 1 and isinstance(fact, Scheduled):
@@ -228,9 +234,10 @@ def _worst_first(row: FleetClusterRow) -> tuple[int, str, str, str]:
 
 
 def _distinguish_series(meant: Snapshot, other: Snapshot) -> str:
-    """Return words that distinguish the series of the snapshot `meant` from the series of `other`.
+    """Return words that tell the user which of a cluster's backup series a message is about.
 
-    If both have the same selection, they belong to different clusters with the same name.
+    `meant` is a backup of that series, and `other` of another. Usually the selected data names the series. If
+    both select the same, they are of different clusters with one name, and a snapshot id is given.
     """
     if meant.tags.selection == other.tags.selection:
         return f"of the clusters with this name, that of snapshot {meant.short_id}"

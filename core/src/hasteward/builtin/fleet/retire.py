@@ -89,6 +89,7 @@ class RetireRequest:
 
         The record gets the time of that backup, so that the clock of this machine does not matter.
         """
+        # engine, cluster and namespace stay empty; a record names its cluster in `subject`
         tags = SnapshotTags(
             "", "", "", SnapshotType.RETIRED, subject=cluster_name, selection=last.tags.selection
         )
@@ -117,9 +118,10 @@ class RetireRequest:
     def _last_backups_to_retire(
         self, backups: Sequence[SnapshotEntry], retired: dict[str, datetime], now: datetime
     ) -> list[Snapshot]:
-        """Return the last backup of each selection that is to be retired.
+        """Return the last backup of each series (selection of data) that is to be retired.
 
-        Normally that is every active selection. With `late`, if any is on time, only the late ones end.
+        Normally that is every series that is not `retired` yet. With ``--late``, only the late series are
+        retired, provided that another one is on time.
         """
         dated = [entry for entry in backups if rules.has_plausible_date(entry, now)]
         ending = rules.unretired(dated, retired)

@@ -132,7 +132,11 @@ def differs(entry: SnapshotEntry) -> bool:
 
 
 def unretired(backups: Iterable[SnapshotEntry], retired: Mapping[str, datetime]) -> list[SnapshotEntry]:
-    """Return the backups whose selection was never retired, or that were made after its retirement."""
+    """Return the backups that no ``hasteward retire`` covers.
+
+    `retired` has, by selection tag, the time of the last backup before the retirement. Later backups count
+    again.
+    """
     never = datetime.min.replace(tzinfo=UTC)
     return [
         entry for entry in backups if entry.snapshot.time > retired.get(entry.snapshot.tags.selection, never)
@@ -150,8 +154,9 @@ def assess_backups(
 ) -> list[SeriesAssessment]:
     """Assess each active series of a cluster, and return the worst first.
 
-    `backups` are newest first. `max_age`, such as ``26h``, applies where no schedule is recorded.
-    `copied_every` is how often copies are expected.
+    A series is the proven backups of one selection of data. `backups` are newest first, and `retired` is the
+    cluster's entry in `retirements`. `max_age`, such as ``26h``, applies where no schedule is recorded.
+    `copied_every` is how often copies are expected. `naming` has the flags for suggested commands.
     """
     command = f"hasteward get backups {naming.flags}"
     no_backup = Scheduled("backup", naming.repository, last=None, due=None, next=command)
@@ -183,7 +188,10 @@ def assess_backups(
 
 
 def _assess_future_backups(backups: Series, repository: str, next_command: str) -> SeriesAssessment:
-    """Assess a cluster whose backups are all dated in the future. Only a scheduled one needs attention."""
+    """Return the state UNKNOWN for a cluster whose backups are all dated in the future.
+
+    The wrong clock is reported as a problem only if the backups were made on a schedule.
+    """
     why = "its backups are dated in the future"
     wrong_clock = Obstacle(
         about="backup",
@@ -199,7 +207,11 @@ def _assess_future_backups(backups: Series, repository: str, next_command: str) 
 
 
 def _active_series(all_series: Sequence[Series], backups: Sequence[SnapshotEntry]) -> Sequence[Series]:
-    """Return the scheduled series that no other series has replaced, or else only the newest series."""
+    """Return the series of a cluster from which more backups are expected.
+
+    These are the scheduled series that no other has replaced. If there is none, the newest series is
+    returned, so that the cluster still gets a state.
+    """
     scheduled = [series for series in all_series if _scheduled_backups(series)]
     active = []
     for series in scheduled:
@@ -233,7 +245,11 @@ def integrity_facts(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -
 
 
 def _conclude(assessment: SeriesAssessment, more_facts: Iterable[Fact], now: datetime) -> SeriesAssessment:
-    """Add facts to a provisional assessment, and give it the state of the worst reason, if there is any."""
+    """Add facts to a provisional assessment, and return the final one.
+
+    If the facts show problems, such as a late or damaged backup, the worst sets the state and the reason. A
+    problem without a state of its own, such as a gap, sets only the reason.
+    """
     facts = (*assessment.facts, *more_facts)
     reasons = attention_reasons(facts, now)
     if not reasons:
@@ -247,15 +263,16 @@ def _conclude(assessment: SeriesAssessment, more_facts: Iterable[Fact], now: dat
 
 
 def _scheduled_backups(series: Series) -> list[Snapshot]:
-    """Return the backups of the series that record a schedule. Copies count only if there are no
-    originals.
-    """
+    """Return the series' backups that record a schedule; copies only if no original does."""
     scheduled = [entry.snapshot for entry in series if entry.snapshot.tags.schedule]
     return [backup for backup in scheduled if not backup.copied] or scheduled
 
 
 def _series_of_unscheduled_jobs(all_series: Sequence[Series]) -> list[Series]:
-    """Return the newest series of each named job, if that series records no schedule."""
+    """Return the newest series of each named job, if that series records no schedule.
+
+    Such a series cannot be late, but its gaps must still be reported. `all_series` are newest first.
+    """
     newest_by_job = {}
     for series in reversed(all_series):
         for entry in series:
@@ -266,7 +283,9 @@ def _series_of_unscheduled_jobs(all_series: Sequence[Series]) -> list[Series]:
 def _replaces(new: Series, old: Series, backups: Sequence[SnapshotEntry]) -> bool:
     """Return whether the series `new` has taken over from `old`, so that `old` expects no more backups.
 
-    That is so if the job of `old` has changed its selection, or if its cluster has a successor.
+    That is so if the job of `old` now backs up another selection of the same cluster, or if the cluster was
+    recreated under its name. Both series are scheduled and newest first. `backups` are all backups under that
+    name.
     """
     last_old = _scheduled_backups(old)[0]
     last_new = _scheduled_backups(new)[0]
@@ -290,10 +309,11 @@ def _job_identity(snapshot: Snapshot) -> str:
 def _expect_next_backup(
     series: Series, last_backup: Scheduled, now: datetime, max_age: str, copied_every: timedelta
 ) -> SeriesAssessment:
-    """Return a provisional assessment: when the next backup is due, and the state until it is late.
+    """Return a series' provisional assessment, with a fact that says when its next backup is due.
 
-    The due time comes from the recorded schedule, or else from `max_age`. Copies of scheduled backups are due
-    `copied_every` after their originals. Without any of these, nothing is due.
+    That fact is `last_backup` with a due time added; `_conclude` decides whether it has passed. The time
+    comes from the recorded schedule, or else from `max_age`. Without `max_age`, copies of scheduled backups
+    are due `copied_every` after their originals. Otherwise nothing is due.
     """
     newest = series[0].snapshot
     scheduled = _scheduled_backups(series)
@@ -309,6 +329,7 @@ def _expect_next_backup(
     if max_age:
         allowed_age = now - subtract_duration(now, max_age)
         why = f"the last backup is older than {max_age}"
+        # `max_age` is a hard limit, so there is no grace period
         fact = replace(last_backup, due=newest.time + allowed_age, patience=timedelta.resolution, why=why)
         return SeriesAssessment(BackupState.ON_TIME, series=series, facts=(fact,))
     why_unknown = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
@@ -321,10 +342,10 @@ def _expect_next_backup(
 
 
 def _usual_delay(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
-    """Return how long after its due time a backup can be expected: its wait to start, plus its duration.
+    """Return how long after its due time a backup usually ends, so that it is not called late too soon.
 
-    The shortest recent wait counts, and only if several were seen, because a job may also be started by hand
-    or after its machine was down.
+    That is its wait to start, plus the last backup's duration with a margin. A long wait may come from a
+    start by hand or after a downtime. So the shortest recent wait counts, and a single sample is ignored.
     """
     waits = {}
     for backup in scheduled[:_WAIT_SAMPLES]:

@@ -60,7 +60,8 @@ def repositories_of(
 ) -> Fleet:
     """Return a fleet of these repositories, without the clusters and jobs of the configuration file.
 
-    Each request comes with the name of its table, or with "".
+    Each request comes with the NAME of its ``[repositories.NAME]`` table, or with "". It is an error if the
+    repository's settings are invalid.
     """
     settings = inputs.settings
     max_age = settings.text("max_age")
@@ -85,9 +86,7 @@ def chosen_repositories(inputs: Inputs) -> dict[str, RepositoryRequest | Hastewa
 
 
 def stall_seconds(inputs: Inputs) -> float:
-    """Return how long to wait for a repository: briefly, unless ``--stall-timeout`` is on the command
-    line.
-    """
+    """Return how long to wait for a repository: briefly, unless the flag ``--stall-timeout`` is given."""
     return inputs.settings.seconds("stall_timeout") if inputs.typed("stall_timeout") else _STALL_SECONDS
 
 
@@ -107,7 +106,11 @@ def _copy_intervals(inputs: Inputs) -> Iterator[timedelta]:
 
 
 def _names_one_repository(settings: Settings) -> bool:
-    """Return whether ``--backups-path`` names a location, or a table other than the default repository."""
+    """Return whether the user has picked one repository with ``--backups-path``, instead of all.
+
+    The name of a ``[repositories.NAME]`` table has the origin TABLE wherever it was given. So it counts only
+    if it differs from the default in the file and the environment.
+    """
     resolved = settings.resolved("backups_path")
     defaults = {settings.file.values.get("backups_path"), *map(os.environ.get, resolved.setting.env)}
     return resolved.origin is Origin.FLAG or (
@@ -150,13 +153,15 @@ def _cluster_of_table(table: Table, inputs: Inputs) -> ClusterData:
 def _should_have_backups(cluster: Table) -> bool:
     """Return whether a configured cluster should have backups in a repository.
 
-    If the file has no backup jobs, every cluster should. Otherwise a job that is not native must cover it.
+    If the file has no backup jobs, every cluster should. Otherwise a backup job must cover it. Jobs with the
+    method ``native`` do not count, because they write nothing to a repository.
     """
     file = cluster.file
     jobs = [job for job in tables(file, "jobs").values() if job.text("command", job.name) == "backup"]
     if not jobs:
         return True
     for job in jobs:
+        # a job without `clusters` covers every cluster
         selected = job.values.get("clusters", cluster.name)
         names = selected if isinstance(selected, list) else [selected]
         is_covered = cluster.name in names or cluster.policy in names

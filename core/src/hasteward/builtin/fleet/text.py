@@ -51,7 +51,10 @@ def fleet(
 
 
 def _mark_gaps(data: FleetData, gaps: Collection[tuple[ClusterData | None, str]]) -> FleetData:
-    """Show clusters with an open gap as ``gap``, unless their state is worse, and sort problems first."""
+    """Show clusters with an open gap as ``gap``, unless their state is worse, and sort problems first.
+
+    A gap is data that a backup lacks though nobody excluded it. `gaps` are pairs of cluster and repository.
+    """
     rows = []
     for row in data.clusters:
         if (row.cluster, row.repository) in gaps and row.state not in ALARMING:
@@ -119,8 +122,8 @@ def _repository_problems(data: FleetData, paint: Paint) -> Iterator[str]:
 def _next_line(repository: str, *words: str) -> str:
     """Return a ``next:`` line that runs hasteward with `words` on the repository.
 
-    A location whose password is hidden cannot be pasted, so it is left out. Such a repository has no table,
-    and the command finds it in the settings.
+    A location with a masked password cannot be pasted, so it is left out. Such a location comes from the
+    setting `backups_path`, where the command finds it too.
     """
     repository_flags = () if ":***@" in repository else ("--backups-path", repository)
     return f"  next: {shlex.join(('hasteward', *words, *repository_flags))}"
@@ -131,6 +134,7 @@ def _totals_line(data: FleetData) -> str:
     read_count = sum(repository.state != RepositoryState.UNREAD for repository in data.repositories)
     worst: dict[ClusterData, str] = {}
     for row in data.clusters:
+        # the rows are sorted worst first
         worst.setdefault(row.cluster, row.state)
     states = ", ".join(f"{number} {state}" for state, number in Counter(worst.values()).items())
     totals = f"{counted(len(worst), 'cluster')}, {read_count} of {len(data.repositories)} repositories read"

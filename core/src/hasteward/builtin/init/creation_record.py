@@ -35,6 +35,7 @@ class CreationRecord:
     """
 
     def __init__(self, run: Execution, request: RepositoryRequest) -> None:
+        """Read the BackupRepository, to find its record: a ConfigMap key in the password's namespace."""
         self._run = run
         self._access = request.access
         self._api = run.kubernetes(request.access)
@@ -85,6 +86,7 @@ class CreationRecord:
         may not take Leases goes on without the lock.
         """
         context = self._run.reading(self._access, {})
+        # Leases are named after clusters, so a made-up cluster stands for this location
         subject = ClusterRef("init", self._namespace, self._key[:12])
         deadline = context.clock.monotonic() + 2 * lease.DURATION_SECONDS
         with ExitStack() as stack:

@@ -28,6 +28,7 @@ class ReplaceRepository:
         A user who may not change that object gets a warning with the command for an administrator.
         """
         repository = self.request.repository
+        # without `expected_ids`, because they would refuse any repository but the old one
         data: InitData = run.perform(replace(self.request, repository=replace(repository, expected_ids=())))
         if data.dry_run or data.id in repository.expected_ids:
             return data

@@ -99,7 +99,10 @@ class InitRequest:
             return data
 
     def _create(self, run: Execution, repository: Repository, like: Repository | None) -> InitData:
-        """Create the repository. With `force` or `if_missing`, accept an existing repository instead."""
+        """Create the repository. With `force` or `if_missing`, accept an existing repository instead.
+
+        `like` is the repository whose chunker parameters are copied, if any.
+        """
         location = self.repository.location
         plan = _creation_plan(self.like.location if self.like else "")
         if run.dry_run:
@@ -108,6 +111,7 @@ class InitRequest:
             run.approve(plan)
             return InitData("", location, dry_run=True, plan=plan_data(plan), accepted=accepted)
         if self.force:
+            # this machine remembers the id of the repository that was here, and would refuse another
             run.world.forget(location)
         if self.if_missing and self._would_accept(repository):
             info = repository.open()
@@ -141,6 +145,7 @@ class InitRequest:
             # It is unknown whether a repository was deleted. That matters only if none exists now.
             if not self._would_accept(repository):
                 raise
+        # `way_back` returns how to recover a deleted repository, or "" if there is none to recover
         recovery_hint = getattr(repository, "way_back", None)
         if recovery_hint is None or not recovery_hint():
             return

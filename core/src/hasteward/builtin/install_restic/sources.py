@@ -25,7 +25,7 @@ _PASSED_VARIABLES = re.compile(r"PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(?i:(https
 
 
 def has_archive() -> bool:
-    """Return whether this system has apt and dpkg, like Debian and Ubuntu."""
+    """Return whether restic can be fetched from the distribution's package archive, with apt and dpkg."""
     return bool(shutil.which("apt-get") and shutil.which("dpkg"))
 
 
@@ -54,9 +54,7 @@ class SelfUpdate:
 
     @classmethod
     def on_path(cls) -> SelfUpdate:
-        """Return a source that uses the restic on PATH, of any version. Raises DependencyError without
-        one.
-        """
+        """Return a source that uses the restic on PATH, of any version, or raise DependencyError."""
         old = shutil.which("restic")
         if old is None:
             raise DependencyError(

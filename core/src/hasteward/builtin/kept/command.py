@@ -50,12 +50,13 @@ def _get_kept_work(inputs: Inputs) -> Work:
 
 
 def _discard_work(inputs: Inputs) -> Work:
+    """Build the work of ``discard``, which removes data that restores have set aside."""
     from hasteward.builtin.kept.request import DiscardRequest
     from hasteward.builtin.kept.text import discarded
     from hasteward.domain.restore.kept_data import Unwanted
 
     settings = inputs.settings
-    # an empty name, as from an unset variable, must not mean everything
+    # ``--mark ""``, as from an unset variable, must not count as no --mark, which would discard everything
     mark = None if settings.resolved(_MARK.name).value is None else settings.text(_MARK.name)
     unwanted = Unwanted(inputs.words("name"), settings.integer(_OLDER_THAN.name), mark)
     cluster = inputs.selected_cluster()

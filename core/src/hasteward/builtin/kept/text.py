@@ -47,6 +47,7 @@ def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> It
         yield from dry_run(data.plan, paint, token=True)
     else:
         for row in data.kept:
+            # for an unfinished restore, only the "incomplete" mark was removed, not the data
             is_mark = row.kind is KeptKind.INCOMPLETE
             description = f"the mark of {row.name}" if is_mark else f"{row.name} ({size(row.size)})"
             yield f"{paint.good('Discarded')} {description}"

@@ -42,6 +42,7 @@ NEW = (
 
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
+    """Yield the key that was added, or the plan of a dry run, which adds none."""
     if data.added is None:
         from hasteward.cli.common_text import dry_run
 

@@ -47,9 +47,10 @@ class PasswordInFile:
         return from_file(str(self._path), self.name).strip()
 
     def following(self) -> str:
-        """Return the next password from ``FILE.next``, generating it unless an interrupted rotation has.
+        """Return the password that a rotation switches to, from ``FILE.next``.
 
-        The new file gets the owner and mode of the password file.
+        An interrupted rotation may have left that file. Otherwise it is created with a random password, and
+        with the owner and mode of the password file.
         """
         file = self._sibling(_NEXT_SUFFIX)
         if not file.exists():
@@ -57,7 +58,10 @@ class PasswordInFile:
         return from_file(str(file), self.name).strip()
 
     def replace(self, key: Key) -> None:
-        """Keep the current password of `key` in ``FILE.old-KEY``, and atomically move ``FILE.next`` in."""
+        """Make ``FILE.next`` the password file, atomically.
+
+        The old password is first saved as ``FILE.old-KEY``, named after the repository `key` that it opens.
+        """
         self._write(self._sibling(_OLD_SUFFIX + key.short_id), self.read())
         with self._translate_os_errors():
             publish(self._sibling(_NEXT_SUFFIX), self._path)
@@ -100,6 +104,10 @@ class PasswordInSecret:
     """
 
     def __init__(self, kubernetes: Kubernetes, reference: str, place: str) -> None:
+        """Use the Secret entry `reference` (``NAMESPACE/NAME/KEY``); refuse if it cannot be replaced.
+
+        `place` names the setting that gave the reference, for error messages.
+        """
         self._kubernetes = kubernetes
         self._reference = reference
         self._place = place
@@ -127,9 +135,10 @@ class PasswordInSecret:
         return from_secret(self._kubernetes, self._reference, self._place).strip()
 
     def following(self) -> str:
-        """Return the next password from ``KEY.next``, generating it unless an interrupted rotation has.
+        """Return the password that a rotation switches to, from the Secret's entry ``KEY.next``.
 
-        It is stored in the Secret before a repository key is added for it, so that it cannot be lost.
+        An interrupted rotation may have left that entry; otherwise a random password is stored there. That
+        happens before a repository key is added for it, so that the password cannot be lost.
         """
         name = self._key + _NEXT_SUFFIX
 
@@ -139,7 +148,10 @@ class PasswordInSecret:
         return base64.b64decode(self._update(keep)[name]).decode().strip()
 
     def replace(self, key: Key) -> None:
-        """Keep the current password of `key` as ``KEY.old-ID`` and move ``KEY.next`` in, in one update."""
+        """Make the entry ``KEY.next`` the current password, in a single update of the Secret.
+
+        The old password is kept as ``KEY.old-ID``, with the id of the repository `key` that it opens.
+        """
 
         def swap(data: dict[str, str]) -> None:
             data[f"{self._key}{_OLD_SUFFIX}{key.short_id}"] = data[self._key]

@@ -37,7 +37,11 @@ class PvcKeyRing:
         self._repository = repository
 
     def password(self) -> str:
-        """Return the given password in the form that opens the repository, with or without its spaces."""
+        """Ask the worker for the password that has opened the repository.
+
+        It may differ from the given password by surrounding spaces, because both forms are tried.
+        """
+        # the empty method name asks for the password
         return str(self._call_in_worker(""))
 
     def list(self, password: str) -> list[Key]:

@@ -176,9 +176,7 @@ class KeyRotateRequest:
     sharing: tuple[tuple[str, RepositoryRequest | None], ...] = ()
 
     def perform(self, run: Execution) -> KeyChangeData:
-        """Rotate the password. At whatever point the run is killed, the stored password opens the
-        repository.
-        """
+        """Rotate the password. Wherever the run is killed, the stored password opens the repository."""
         place = self._password_place(run)
         keys, _ = _open_key_ring(run, self.repository)
         self._require_unshared(run, place)
@@ -230,10 +228,10 @@ class KeyRotateRequest:
                     yield named.name, None
 
     def _may_be_other_repository(self, run: Execution, other: RepositoryRequest | None) -> bool:
-        """Return whether `other` may be a different repository that needs the password. In doubt, it is.
+        """Return whether rotating the password might lock out `other`, which reads it from the same place.
 
-        Ids are compared, because a repository can have several addresses. None means that it cannot be
-        opened.
+        It is safe only if `other` is this same repository, perhaps at another address, or if the password
+        does not open it anyway. In doubt the answer is True, as for None, which stands for unusable settings.
         """
         if other is None:
             return True

@@ -40,6 +40,8 @@ class ResticKeys:
         self._where = redact_location(launcher.location)
 
     def _launcher_with(self, password: str) -> Launcher:
+        """Return a launcher that runs restic with exactly `password`, instead of the configured password."""
+        # "its new place" is how error messages name the password's source
         return replace(self._launcher, password=Password(lambda: password, "its new place", exact=True))
 
     def list(self, password: str) -> list[Key]:

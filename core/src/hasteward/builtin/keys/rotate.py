@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
+    """Yield where the new password is and what to keep, or the plan of a dry run, which adds no key."""
     if data.added is None:
         from hasteward.cli.common_text import dry_run
 

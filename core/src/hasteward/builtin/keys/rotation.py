@@ -32,6 +32,7 @@ def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> 
     all_keys = keys.list(old)
     current = _key_in_use(all_keys)
     replaced = place.replaced()
+    # keys whose password an interrupted run has replaced, without getting to remove them
     leftovers = tuple(key for key in all_keys if key.short_id in replaced and not key.current)
     if leftovers:
         tell(f"an earlier run has replaced the password in {place.name}; removing the old key")

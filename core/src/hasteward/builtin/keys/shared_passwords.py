@@ -25,7 +25,8 @@ def sharing_password(inputs: Inputs, password: Password) -> Iterator[tuple[str, 
     file = inputs.settings.file
     setting = REPOSITORY_SETTINGS["backups_path"]
     repositories = {name: table_values(file, name) for name in tables(file, "repositories")}
-    # A plain path or URL uses the password at the top of the file, or the environment's password.
+    # Repositories without a table: a plain path or URL in `backups_path`, or in a copy's `to`. They use the
+    # password at the top of the file, or the environment's password.
     locations = _strings_in(file.values.get(setting.name))
     locations += [os.environ.get(variable, "") for variable in setting.env]
     locations += _strings_in(file.values.get("to"))

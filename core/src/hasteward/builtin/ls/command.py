@@ -50,10 +50,10 @@ def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
 
 
 def _complete_command(inputs: Inputs, repository_flags: tuple[str, ...], restore: str) -> str:
-    """Append this run's flags to the suggested `restore` command.
+    """Append this run's flags to the suggested `restore` command, so that it can be pasted.
 
-    If the cluster was only inferred from the snapshot's id, just the repository and configuration flags are
-    added, because a restore checks its own target.
+    If the cluster was only inferred from the snapshot (`inputs.assumed`), it is left out, so that the restore
+    checks its target itself. Only `repository_flags` and ``--config`` are added then.
     """
     from hasteward.cli.session import Session
 

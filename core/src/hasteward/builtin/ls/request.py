@@ -88,9 +88,7 @@ class LsRequest:
     limit: int | None = None
 
     def perform(self, run: Execution) -> LsData:
-        """List one page of entries, with the settings that restore each. Nothing is written, not even a
-        lock.
-        """
+        """List a page of entries, with the settings that restore each. Not even a lock is written."""
         repository = run.repository(self.repository)
         chosen = self._choose_snapshot(run, repository)
         snapshot = chosen.snapshot
@@ -98,6 +96,7 @@ class LsRequest:
         contents = self._contents(run, repository, chosen, engine)
         limit = _PAGE_SIZE if self.limit is None else self.limit
         trail, page, total = self._page(contents, limit)
+        # `trail` leads from the whole backup down to the requested item. It ends early if that is missing.
         offers = ("into",) if "into" in contents.offers else ()
         root = Item("", "backup", (), snapshot.size, "dump", opens=True, restore={}, offers=offers)
         trail.insert(0, root)
@@ -194,6 +193,7 @@ class LsRequest:
         def matching() -> Iterator[Item]:
             nonlocal total
             for item in contents.items:
+                # the requested item and its parents sort before everything inside it
                 if item.place <= contents.place:
                     trail.append(item)
                 elif search_text in item.name.casefold():

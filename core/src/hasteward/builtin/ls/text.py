@@ -26,6 +26,7 @@ def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[
     cluster = data.cluster
     entry = data.entry
     yield f"{paint.bold(data.snapshot[:8])}  {moment(data.time)}  {cluster.namespace}/{cluster.name}"
+    # an entry that cannot contain others, such as a file, is listed itself
     items = data.entries if entry.opens else (entry,)
     if items:
         yield from _item_table(items, full=asked.recursive)

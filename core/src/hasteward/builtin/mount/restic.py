@@ -46,8 +46,9 @@ def require_empty(directory: Path) -> None:
 
 @contextmanager
 def mounted(launcher: Launcher, directory: Path) -> Iterator[ResticProcess]:
-    """Mount the backups below `directory` for the duration of the context. If somebody unmounts them, the
-    returned process ends.
+    """Mount the backups below `directory` during the block, and yield restic's process.
+
+    The process ends if somebody unmounts them.
     """
     fusermount = require_fuse()
     require_empty(directory)
@@ -63,6 +64,7 @@ def mounted(launcher: Launcher, directory: Path) -> Iterator[ResticProcess]:
         yield process
     finally:
         process.end(0)
+        # restic cannot unmount while a file is open, so detach the mount lazily (-z)
         with contextlib.suppress(OSError, subprocess.SubprocessError):
             if os.path.ismount(directory):
                 subprocess.run(

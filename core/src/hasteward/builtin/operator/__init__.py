@@ -23,13 +23,17 @@ if TYPE_CHECKING:
 
 @hookimpl
 def restore_guard(run: Execution, cluster: ClusterRequest, owner: str) -> Callable[[], None] | None:
-    """Return the guard that lets the DatabaseRestore `owner` run only once; None without an owner."""
+    """Return the guard that lets the DatabaseRestore `owner` run only once; None without an owner.
+
+    The restore calls the guard before it changes live data. It raises Refused if another run came first.
+    """
     if not owner:
         return None
     from hasteward.builtin.operator.restore_lock import RestoreObject
 
     target = RestoreObject(run.kubernetes(cluster.access), run.run.id, cluster.cluster.namespace, owner)
     if not run.dry_run:
+        # refuse early if the object is taken, finished or gone
         target.read()
     return target.take
 
@@ -72,7 +76,11 @@ def promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...])
 def cluster_retention(
     run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
 ) -> tuple[ConfiguredRetention, ...]:
-    """Return the retention that the BackupPolicies and the clusters' annotations configure."""
+    """Return the retention that the BackupPolicies and the clusters' annotations configure.
+
+    A prune uses it to decide which backups to keep. `clusters` lists the clusters when it is called, and
+    `by_policy` is the prune's ``--by-policy``.
+    """
     if run.plugins.is_missing("policies"):
         return ()
     from hasteward.builtin.operator.policies.retention import retentions

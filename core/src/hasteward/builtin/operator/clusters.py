@@ -51,13 +51,17 @@ class ManagedCluster:
 class Clusters:
     """The clusters that the hook `discover` of all engines returns.
 
-    `run` must use a `CachedClient`, so that `refresh` sends no requests. `options` are values of the engines'
-    own options, by engine. `operator` is the operator's own namespace.
+    `run` must use a `CachedClient`, so that `refresh` sends no requests.
     """
 
     def __init__(
         self, run: Execution, namespace: str, options: Mapping[str, Mapping[str, Value]], operator: str = ""
     ) -> None:
+        """Track the clusters of `namespace`, "" for all. Nothing is read before `refresh`.
+
+        `options` are the engines' own options, by engine. `operator` is the operator's own namespace, which
+        tells its BackupPolicies from those of other operators.
+        """
         self._run = run
         self._operator_namespace = operator
         self._search = Search(Access(), namespace, options)
@@ -67,8 +71,9 @@ class Clusters:
         self._specs: dict[str, PolicySpec] = {}
         #: the last result, which is reused for clusters that have not changed
         self._managed: dict[ClusterRef, ManagedCluster] = {}
-        #: the uid of each cluster in the last result, and when the last task of each was due before that
+        #: the uid of each cluster in the last result
         self._managed_uids: dict[ClusterRef, str] = {}
+        #: when each cluster's last task under an earlier leader was due
         self._last_task_due: dict[ClusterRef, datetime] = {}
         #: by engine, why its clusters cannot be listed
         self.unlisted: dict[str, str] = {}
@@ -128,7 +133,10 @@ class Clusters:
         return self._managed[cluster].policy if cluster in self._managed else None
 
     def restore(self, tasks: Iterable[Task]) -> None:
-        """Remember when each cluster last had a task, to notice a cluster that has lost its annotations."""
+        """Remember from the `tasks` of earlier leaders when each cluster last had one.
+
+        That shows that a cluster was managed, even if it has lost its annotations since.
+        """
         self._last_task_due = {}
         for task in tasks:
             if task.cluster:
@@ -137,9 +145,10 @@ class Clusters:
                 )
 
     def unseen(self) -> dict[ClusterRef, str]:
-        """Return the clusters that had tasks but whose engine has never been able to list, with the reason.
+        """Return the formerly managed clusters that this leader cannot see, each with the reason.
 
-        Such clusters may still exist.
+        They had tasks, but their engine is not installed or has failed every listing. So they may still
+        exist.
         """
         return {
             cluster: self.unlisted.get(cluster.engine, f"the engine {cluster.engine} is not installed")
@@ -175,6 +184,7 @@ class Clusters:
         if managed is not None and managed.found == discovered:
             return managed
         last_task_due = self._last_task_due.get(cluster)
+        # a task from before the object was created belongs to an earlier cluster with this name
         had_tasks = (
             last_task_due is not None and declared.created is not None and last_task_due >= declared.created
         )
@@ -252,8 +262,10 @@ def _uid(discovered: FoundCluster) -> str:
 def _resolve_duplicate(first: ManagedCluster, second: ManagedCluster) -> ManagedCluster:
     """Choose which of two objects that declare the same cluster is managed: the first, if it has a policy.
 
-    If the second has an active policy too, the result gets a gap that says that it is not backed up.
+    If the second has an active policy too, a problem (`PolicyGap`) is added to the first, so that users learn
+    that the second is not backed up.
     """
+    # `policy.policy` is the name of the BackupPolicy
     if not first.policy.policy:
         return second
     other = second.found.declared_by

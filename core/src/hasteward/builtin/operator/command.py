@@ -22,14 +22,17 @@ _LABEL = f"({_WORD})?"
 
 
 def _text_setting(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
+    """Declare a text setting of ``serve``, with `text` as its help."""
     return lasting(name, Kind.TEXT, text, default=default, metavar=metavar)
 
 
 def _integer_setting(name: str, text: str, metavar: str, default: int) -> Setting:
+    """Declare an integer setting of ``serve``, with `text` as its help."""
     return lasting(name, Kind.INTEGER, text, default=default, metavar=metavar)
 
 
 def _key_value_setting(name: str, text: str) -> Setting:
+    """Declare a repeatable KEY=VALUE setting of ``serve``, with `text` as its help."""
     return lasting(name, Kind.LIST, text, metavar="KEY=VALUE")
 
 

@@ -39,7 +39,7 @@ _FLUSH_SECONDS = 0.5
 _LOST_SECONDS = 120.0
 #: a task has failed if the API server has not accepted it for this time
 _START_SECONDS = 120.0
-#: running tasks are read this often although they have not changed, because a Job that cannot start does not
+#: how often running tasks are read without a watch event, because a Job that cannot start causes none
 _POLL_SECONDS = 30.0
 #: how far the clock of another node may be ahead of ours
 _SKEW = timedelta(minutes=5)
@@ -51,11 +51,10 @@ class _EndedTask(NamedTuple):
 
 
 class Controller:
-    """One thread must call `step` at least once a second.
+    """The leader's main loop. One thread must call `step` at least once a second.
 
     Create a new one whenever the replica becomes the leader; it reads from the API server what was done
-    before. `leading` is called before each task is started. At most `limit` tasks run at the same time.
-    `task_resource` is the kind of the objects in which `runner` keeps the tasks.
+    before.
     """
 
     def __init__(
@@ -73,6 +72,12 @@ class Controller:
         leading: Callable[[], bool],
         task_resource: Resource,
     ) -> None:
+        """Connect the operator's parts. Nothing is read before the first `step`.
+
+        `changes` delivers the watch events. At most `limit` tasks run at the same time. `leading` returns
+        whether this replica is still the leader. `task_resource` is the kind of object, Job or ConfigMap, in
+        which `runner` keeps the tasks.
+        """
         self._clusters = clusters
         self._runner = runner
         self._triages = triages
@@ -129,9 +134,9 @@ class Controller:
         self._announcer.update_queue(self._queue)
 
     def _flush(self, now: datetime) -> None:
-        """Send queued writes for up to `_FLUSH_SECONDS`, while this replica is the leader.
+        """Send queued writes to the API server for up to `_FLUSH_SECONDS`, while this replica leads.
 
-        Subjects whose writes have begun or ceased to fail are assessed again.
+        A cluster or repository whose writes have started or stopped failing is marked for a new assessment.
         """
         for name in self._repositories.changed():
             self._announcer.write_later("status", name, partial(self._repositories.write, name))
@@ -157,6 +162,7 @@ class Controller:
 
     def _read_history(self) -> None:
         """Read which tasks earlier leaders have started, so that they are not due again."""
+        # a task with an owner belongs to a DatabaseBackup or DatabaseRestore, not to a schedule
         tasks = [task for task in self._runner.tasks() if not task.owner]
         for task in tasks:
             self._timetable.restore(task.series, task.due)
@@ -208,8 +214,9 @@ class Controller:
     def _needs_finishing(self, task: Task, outcome: Outcome, *, is_first_step: bool) -> bool:
         """Whether this leader has yet to handle an ended task.
 
-        In the first step, this includes the tasks of earlier leaders, because their outcomes determine when
-        the next tasks may start.
+        That is so if its outcome is unpublished, or the queue still counts it as running. A task that another
+        leader has published is handled in the first step, or if this leader has missed it, because its
+        outcome determines when the next task may start.
         """
         if task in self._published_but_unsaved:
             return False
@@ -228,10 +235,10 @@ class Controller:
         return task.kind is not TaskKind.REPAIR and outcome.ended > self._clock.now() + _SKEW
 
     def _publish(self, rows: Collection[tuple[Task, Outcome]]) -> None:
-        """Publish the outcomes of these tasks. A task has ended even if that fails.
+        """Publish the outcomes of ended tasks as metrics, pings and Events, and mark the tasks as published.
 
-        Each outcome takes several requests, and the tasks that are due wait for them. So the outcomes of some
-        clusters are published at the same time.
+        Each outcome takes several requests, and due tasks wait meanwhile. So several clusters are handled in
+        parallel, each in order. A mark that cannot be saved is retried later.
         """
         groups: defaultdict[Subject, list[tuple[Task, Outcome]]] = defaultdict(list)
         for task, outcome in rows:
@@ -250,6 +257,7 @@ class Controller:
                 self._announcer.write_later(task.name, task.subject, partial(self._mark_published, task))
 
     def _mark_published(self, task: Task) -> None:
+        """Save on the task's object that its outcome was published, so that no leader publishes it again."""
         self._runner.mark_published(task)
         self._published_but_unsaved.discard(task)
 
@@ -263,7 +271,11 @@ class Controller:
         return self._clusters.of(task.cluster.namespace).get(task.cluster) if task.cluster else None
 
     def _finish(self, task: Task, outcome: Outcome, tasks: Tasks) -> None:
-        """Take an ended task out of the queue, and pass its outcome on. `tasks` are known to be started."""
+        """Take an ended task out of the queue, and record its outcome.
+
+        The task's `owner`, a DatabaseBackup or DatabaseRestore, gets the outcome too. `tasks` were started
+        already, so a follow-up copy among them is not queued again.
+        """
         now = self._clock.now()
         self._queue.ended(task, outcome)
         for repository in (task.repository, task.target):
@@ -277,12 +289,15 @@ class Controller:
                 if task.kind is TaskKind.BACKUP and outcome.error == NO_ROOM:
                     self._repositories.ended(task, outcome, now)
                 return
-            # A successful DatabaseBackup counts as a scheduled backup. A failed one breaks no promise.
+            # A successful DatabaseBackup counts as a scheduled backup. A failed one is no failed schedule.
             task = replace(task, owner="", due=outcome.ended.replace(second=0, microsecond=0))
         self._record_outcome(task, outcome, tasks, now)
 
     def _record_outcome(self, task: Task, outcome: Outcome, started: Tasks, now: datetime) -> None:
-        """Record an outcome for the repository and the cluster, and queue the copies that follow a backup."""
+        """Record an outcome for the repository and the cluster, and queue the copies that follow a backup.
+
+        A success is also written to the cluster's annotations. Copies among the `started` tasks are skipped.
+        """
         managed = self._managed_cluster(task)
         self._repositories.ended(task, outcome, now)
         was_unrecorded = self._ledger.ended(task, outcome, now)
@@ -394,6 +409,7 @@ class Controller:
             self._queue.drop(Task(TaskKind.STATS, now, repository=name).series)
         managed = self._clusters.refresh(discover=discover)
         unseen = self._clusters.unseen()
+        # assess again the clusters that have become invisible, or visible again
         self._ledger.mark(*(unseen.keys() ^ self._ledger.unseen.keys()))
         if changed := repositories.symmetric_difference(self._repositories.names):
             self._ledger.mark(*managed, *changed)
@@ -427,6 +443,7 @@ class Controller:
         elif before.found.annotation("last-triage") and not after.found.annotation("last-triage"):
             # The object was replaced, and its triage would count as overdue until the next scheduled time.
             self._triages.set_policy(cluster, after.policy, now)
+        # a changed annotation means that a test of the cluster's archive has a new result
         was_verified = before and before.found.annotation(FAILURE) != after.found.annotation(FAILURE)
         if was_verified or not self._announcer.is_recorded(after):
             self._ledger.mark(cluster)
@@ -444,6 +461,7 @@ class Controller:
         for removed_series in self._timetable.set_policy(cluster, policy, since=since, now=now):
             self._queue.drop(removed_series)
         self._triages.set_policy(cluster, policy, now)
+        # assess again the cluster, and the repositories of both its new and its old policy
         for new_or_old in (managed, self._managed.get(cluster)):
             if new_or_old:
                 repositories = [maintenance.repository for maintenance in new_or_old.policy.upkeep]

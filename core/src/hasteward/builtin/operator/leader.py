@@ -31,6 +31,7 @@ class LeaderElection:
     def __init__(
         self, api: Kubernetes, clock: Clock, *, namespace: str, name: str = "hasteward", identity: str = ""
     ) -> None:
+        """Compete for the Lease `namespace`/`name`, with `identity` as this replica's unique holder name."""
         self.identity = identity or f"{platform.node()}_{secrets.token_hex(4)}"
         #: why the Lease could not be read or written; "" if it could
         self.problem = ""
@@ -56,8 +57,9 @@ class LeaderElection:
         self._stop_renewing = self._clock.every(RENEW_SECONDS, self.renew)
 
     def stop(self) -> None:
-        """Release the Lease, so that another replica can take over immediately. All actions that only the
-        leader may execute MUST have ended.
+        """Release the Lease, so that another replica can take over immediately.
+
+        All actions that only the leader may execute MUST have ended.
         """
         if self._stop_renewing is not None:
             self._stop_renewing()
@@ -110,7 +112,11 @@ class LeaderElection:
             return None
 
     def _is_free(self, lease: Json) -> bool:
-        """Whether this replica may take the Lease: it is ours, released, or unchanged for its duration."""
+        """Whether this replica may take the Lease: it is ours, released, or unchanged for its duration.
+
+        The time counts from when this replica first saw the Lease's version, so that the clocks of different
+        machines are never compared.
+        """
         spec = lease.get("spec") or {}
         if (spec.get("holderIdentity") or "") in {"", self.identity}:
             return True
@@ -132,9 +138,10 @@ class LeaderElection:
 
 
 def _duration(spec: dict[str, Any]) -> float:
-    """Return a Lease's duration in seconds, limited to between one and ten times our own.
+    """Return the seconds after which another replica's Lease expires, at 1 to 10 times our own duration.
 
-    Another release of hasteward may use a longer duration, but the value may also be invalid.
+    Another release of hasteward may use a longer duration. The limits keep an invalid value from causing an
+    early takeover, or preventing any.
     """
     seconds = spec.get("leaseDurationSeconds")
     if not isinstance(seconds, int):

@@ -43,7 +43,7 @@ class EventText:
 def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[str, str]:
     """Return the cluster annotations, without prefix, that record a task's success; none after a failure.
 
-    The time of the next backup is for users who may not read the BackupPolicy.
+    ``next-backup`` is included for users who lack the privilege to read the schedule in the BackupPolicy.
     """
     name = LAST_SUCCESS_ANNOTATIONS.get(task.kind)
     if name is None or not outcome.is_done:
@@ -57,7 +57,7 @@ def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[
 
 
 def _parse_recent(recent: str) -> list[dict[str, object]]:
-    """Parse the annotation `RECENT`. Invalid content is ignored, because users can edit the annotation."""
+    """Parse the annotation ``recent-backups``. Invalid content is ignored, because users can edit it."""
     try:
         return [row for row in json.loads(recent) if isinstance(row, dict)]
     except (ValueError, TypeError):
@@ -65,13 +65,16 @@ def _parse_recent(recent: str) -> list[dict[str, object]]:
 
 
 def largest_backup(recent: str) -> int | None:
-    """Return the largest size in the annotation `RECENT`; None if it has none."""
+    """Return the largest size in bytes in a cluster's annotation ``recent-backups``; None if it has none."""
     sizes = (row.get("size") for row in _parse_recent(recent))
     return max((value for value in sizes if type(value) is int and value > 0), default=None)
 
 
 def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
-    """Return the annotation `RECENT` with a backup added: JSON with a line per backup, the newest first."""
+    """Add a finished backup to `before`, the value of the cluster's annotation ``recent-backups``.
+
+    The result is JSON with a line for each of the last few backups, the newest first.
+    """
     rows = _parse_recent(before)
     new = {
         "snapshot": str(outcome.facts.get("snapshot"))[:8],
@@ -85,7 +88,10 @@ def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
 
 
 def remaining_backups(recent: str, repository: str, before: datetime) -> str:
-    """Return the annotation `RECENT` without a repository's backups older than `before`; "" if empty."""
+    """Return the annotation ``recent-backups`` without the backups that have vanished from `repository`.
+
+    These are its backups older than `before`. The result is "" if no backup is left.
+    """
     # a run begins a moment before the time of its snapshot
     cutoff = stamp(before - timedelta(seconds=2))
     rows = [
@@ -102,7 +108,7 @@ def _format_rows(rows: Sequence[Mapping[str, object]]) -> str:
 
 
 def backup_days(before: str, day: date) -> str:
-    """Return the annotation `DAYS` with a backup on `day` added.
+    """Add a backup on `day` to `before`, the value of the cluster's annotation ``backup-days``.
 
     ``2026-03-04 pp-p`` has a character for each day up to that date: ``p`` for a backup, ``-`` for none.
     """
@@ -135,7 +141,7 @@ def triage_report(data: TriageData | None) -> str | None:
 
 
 def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
-    """Return the Event for an outcome. It ends with the command that does the same as the task."""
+    """Return the Kubernetes Event for a task's outcome. It ends with `command`, the task's command line."""
     kind = camel_case(task.kind)
     command_line = shlex.join(command)
     if task.purpose is Purpose.UNPAUSE:
@@ -167,7 +173,8 @@ class TaskFailure(NamedTuple):
 def failure_of(task: Task, outcome: Outcome) -> TaskFailure:
     """Return why a task has failed.
 
-    A run that has a result may have reported no error. The reason is then derived from its facts.
+    A run can complete with a bad result and no error message, such as a check that finds damage. The reason
+    is then built from `outcome.facts`, the summary of its result.
     """
     facts = outcome.facts
     status = outcome.status

@@ -22,6 +22,7 @@ class RestoreObject:
     """The DatabaseRestore `owner`, given as ``NAME/UID``, as the run with the id `run` sees it."""
 
     def __init__(self, api: Kubernetes, run: str, namespace: str, owner: str) -> None:
+        """Refer to the DatabaseRestore `owner` (``NAME/UID``). `run` is the id of the current run."""
         self._api = api
         self._run = run
         self._namespace = namespace

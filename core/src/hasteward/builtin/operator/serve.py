@@ -96,6 +96,7 @@ class _Operator:
     """Creates all parts of the operator, and connects them."""
 
     def __init__(self, request: ServeRequest, run: Execution) -> None:
+        """Create the parts that every replica needs. Only the leader creates a controller, later."""
         self._request = request
         self._run = run
         self._clock = run.clock
@@ -124,6 +125,7 @@ class _Operator:
                 Path(request.url_dir), self._clock, partial(run.warn, "notify.failed"), plugins
             )
         self._announcer = self._create_announcer()
+        # clusters are discovered through the cached client, so that this sends no requests
         discovery = Execution("discover", replace(world, kubernetes=lambda _: self._client), Confirmation())
         self._create_clusters = partial(
             Clusters, discovery, request.namespace, request.options, request.jobs.namespace
@@ -177,9 +179,10 @@ class _Operator:
         self._problems = problems
 
     def _plugin_flags(self) -> dict[str, Value]:
-        """Return the plugin options that are set here, and that the Jobs can get as command-line flags.
+        """Return the plugin options that are set for the operator, to pass them on to its Jobs as flags.
 
-        Secret options and options without a flag cause a warning, unless --job-secret can supply them.
+        An option that is secret or has no flag cannot be passed. It causes a warning, unless there is a
+        ``--job-secret`` that may supply it. With ``--inside`` there are no Jobs.
         """
         if self._request.inside:
             return {}
@@ -208,6 +211,7 @@ class _Operator:
         )
 
     def _create_runner(self, requests: TaskCommands, world: World) -> InsideRunner | JobRunner:
+        """Return what carries out the tasks: Jobs, or with ``--inside`` threads of this process."""
         jobs = self._request.jobs
         if not self._request.inside:
             return JobRunner(self._client, requests, self._complete_from_own_pod(jobs), self._clock)
@@ -217,12 +221,13 @@ class _Operator:
             world,
             namespace=jobs.namespace,
             limits=jobs.history,
+            # this runner keeps its tasks in ConfigMaps, so the mark makes the controller read them again
             notify=lambda: self._changes.mark(CONFIG_MAPS),
             log=self._run.recorder.emit,
         )
 
     def _complete_from_own_pod(self, jobs: JobSettings) -> JobSettings:
-        """Return the Job settings, completed from the operator's own pod.
+        """Return the Job settings, completed with the image, user and placement of the operator's own pod.
 
         If that pod cannot be read, the settings are used as they are, provided that they name an image.
         """

@@ -62,6 +62,7 @@ class TaskCommands:
         values |= command_values
         if policy and task.kind is TaskKind.BACKUP:
             values |= _backup_values(policy, task.repository)
+        # only ``undo RUN`` has a positional argument
         run_to_undo = task.values.get("undo", "latest")
         arguments = {} if run_to_undo == "latest" else {"run": (str(run_to_undo),)}
         time_zone = policy.time_zone if policy else ""
@@ -70,7 +71,8 @@ class TaskCommands:
     def _command_and_values(self, task: Task, policy: ClusterPolicy | None) -> tuple[str, dict[str, Value]]:
         """Return the name of a task's command, and the settings that are specific to its kind.
 
-        The operator itself only confirms a prune by policy. A restore is confirmed in its DatabaseRestore.
+        Only a prune gets ``--yes`` from the operator. A restore is confirmed by a user, in its
+        DatabaseRestore.
         """
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
@@ -87,6 +89,7 @@ class TaskCommands:
                 values = {setting: "native"}
             case TaskKind.REPAIR:
                 values["unpause"] = task.purpose is Purpose.UNPAUSE
+                # without a repository, a repair cannot save the data (the escrow) before it replaces it
                 values["no_escrow"] = not (task.repository or values["unpause"])
             case TaskKind.VERIFY:
                 scratch_namespace = policy.verify_namespace if policy else ""

@@ -48,7 +48,7 @@ class Alarm:
         return self.folder / SCRIPT
 
     def install(self, config: Path, search_path: str) -> None:
-        """Write the script for the configuration file `config`, with `search_path` as its PATH.
+        """Write the alarm script for the configuration file `config`, with `search_path` as its PATH.
 
         The record of sent notifications is kept, so that the all-clear is still sent.
         """
@@ -65,6 +65,7 @@ class Alarm:
             SCRIPT, f"{head}\n{Path(__file__).with_name(SCRIPT).read_text(encoding='utf-8')}"
         )
         self._write_if_changed("config", str(config))
+        # clear the recorded failure, and make `set_addresses` write the routes again
         for name in ("broken", "addresses"):
             (self.folder / name).unlink(missing_ok=True)
 
@@ -77,9 +78,10 @@ class Alarm:
         return config is not None and self._read("config") == str(config.absolute())
 
     def set_addresses(self, settings: Settings) -> None:
-        """Rewrite the script's route files if `notify` or `ping_url` has changed.
+        """Save the addresses of `notify` and `ping_url` for the alarm script, if they have changed.
 
-        For an invalid address, raise InvalidInput and keep the former routes.
+        Each becomes a file of curl options (a route), so that the script can notify without Python. For an
+        invalid address, raise InvalidInput and keep the former routes.
         """
         notify = settings.items("notify") if "notify" in settings else ()
         ping = settings.text("ping_url") if "ping_url" in settings else ""
@@ -97,13 +99,16 @@ class Alarm:
         self._write_if_changed("addresses", digest)
 
     def set_jobs(self, titles: Mapping[str, str]) -> None:
-        """Write the script's list of jobs. `titles` is keyed by history file; only backups have a title."""
+        """Write the list of jobs in which the alarm script looks for killed or stuck runs.
+
+        `titles` maps each job's history file to its name in notifications, which is "" unless it is a backup.
+        """
         self._write_if_changed(
             "jobs", "".join(f"{file} {' '.join(title.split())}\n" for file, title in titles.items())
         )
 
     def set_observed(self) -> None:
-        """Leave a mark for the script that hasteward's own observers will report how this run ends.
+        """Leave a mark that hasteward itself reports this run's errors, so that the alarm script does not.
 
         If the mark cannot be written, an error is merely reported twice.
         """
@@ -112,11 +117,12 @@ class Alarm:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Run the script each hour during the block, so that it notices a stuck run.
+        """Run the alarm script each hour during the block, so that it notices a stuck run.
 
-        systemd starts nothing until the run has ended.
+        Otherwise the script would never run then: systemd starts it only after the run has ended.
         """
         ended = threading.Event()
+        # the arguments mean: exit status 0 so far, and the run is still going
         argv = ["/bin/sh", str(self.script), "0", "running"]
 
         def watch() -> None:

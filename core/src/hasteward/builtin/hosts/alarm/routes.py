@@ -39,7 +39,10 @@ def routes(notify: Sequence[str], ping: str) -> dict[str, str]:
 
 
 def _routes_of(url: str) -> Iterator[tuple[str, Iterable[str]]]:
-    """Yield the kind and the curl options of each route for an Apprise URL: mail, ntfy or JSON."""
+    """Yield the kind and the curl options of each route for an Apprise URL: mail, ntfy or JSON.
+
+    The alarm script notifies with curl when hasteward cannot run. Nothing is yielded for other services.
+    """
     import apprise  # late, because it loads all its services
 
     service: Any = apprise.Apprise.instantiate(url)
@@ -60,7 +63,10 @@ def _routes_of(url: str) -> Iterator[tuple[str, Iterable[str]]]:
 
 
 def _mail_options(service: Any) -> Iterator[str]:
-    """Yield the curl options that send a mail as Apprise's `service` would. The comments hold its headers."""
+    """Yield the lines of a curl configuration that sends a mail as Apprise's `service` would.
+
+    curl ignores the lines with ``#``; the alarm script takes the mail's headers from them.
+    """
     sender = service.from_addr[1]
     recipients = [*(address for _, address in service.targets), *sorted(service.cc)]
     yield from (f"#From: {sender}", f"#To: {', '.join(recipients)}")
@@ -76,8 +82,10 @@ def _mail_options(service: Any) -> Iterator[str]:
 
 
 def _post_options(service: Any, url: str, headers: dict[str, str], members: dict[str, str]) -> Iterator[str]:
-    """Yield the curl options for a JSON POST. The comment holds `members`, for the script to add to the
-    body.
+    """Yield the lines of a curl configuration that posts JSON to `url`, with the login of `service`.
+
+    The first line is a comment with `members`, such as ``#"topic": "db"``. The alarm script adds them to the
+    JSON object that it sends.
     """
     yield f"#{json.dumps(members)[1:-1]}"
     yield _curl_option("url", url)

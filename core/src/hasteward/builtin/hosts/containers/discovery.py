@@ -62,6 +62,7 @@ class Containers:
         top = resolve_job((CONTAINERS, NAMESPACE), {}, os.environ, file)
         self.program = top.items(CONTAINERS.name)
         self._namespace = top.text(NAMESPACE.name)
+        # Labelled containers are remembered, to notice when one has gone. Each daemon has its own list.
         daemon = (os.environ.get(name, "") for name in ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"))
         self._memory = StateFile("containers", *self.program, *daemon)
         self._engines = [engine for engine in run.plugins.engines.values() if engine.supports("in_container")]
@@ -69,7 +70,7 @@ class Containers:
     def seen(self, *, remember: bool = True) -> list[SeenContainer]:
         """Return the labelled containers, those that have gone since, and unlabelled databases, by name.
 
-        With `remember`, the labelled containers are stored, so that they are missed later.
+        With `remember`, the labelled containers are stored, so that a later run notices if one has gone.
         Raises DependencyError if the containers cannot be listed.
         """
         self._require_engine()
@@ -120,6 +121,7 @@ class Containers:
             hint="hasteward get containers",
             code="containers.none",
         )
+        # a placeholder cluster that only carries the problem; its command prefix ``false`` runs nothing
         values = {"engine": self._engines[0].info.name, "via": "false"}
         return [NamedCluster("containers", values, "the list of containers", problem=problem)]
 
@@ -142,8 +144,9 @@ class Containers:
     def _without_renamed_tasks(self, gone: dict[str, Any], tasks: Sequence[Container]) -> dict[str, Any]:
         """Return `gone` without the clusters that were only renamed, and warn of each renaming.
 
-        Earlier releases named a cluster after its Swarm task. It has not gone if the task's slot still
-        exists.
+        `gone` has the remembered rows of missing containers, by cluster. Earlier releases named a cluster
+        after its Swarm task, ``SERVICE.SLOT.ID``. If one of today's `tasks` has that ``SERVICE.SLOT``, only
+        the name has changed.
         """
         name_by_slot = {task.slot: task.cluster_name for task in tasks}
         still_gone = {}
@@ -207,9 +210,10 @@ class Containers:
         return use.what if use.is_database else ""
 
     def _describe_labelled(self, name: str, container: Container, host: str) -> SeenContainer:
-        """Describe a labelled container, and build its cluster table from its labels and its engine.
+        """Describe a labelled container, with the cluster settings that its labels and its engine give.
 
-        If the container is stopped or no engine can back it up, the table carries that problem.
+        The settings (`table`) stand in for a ``[clusters.NAME]`` table, with `host` as the default namespace.
+        If the container is stopped or no engine can back it up, they carry that problem.
         """
         values: dict[str, Any] = {"engine": self._engines[0].info.name, "namespace": self._namespace or host}
         values["via"] = self._via(container)
@@ -235,7 +239,11 @@ class Containers:
         return _with_problem(seen, "stopped", DependencyError(text, hint=hint, code="containers.stopped"))
 
     def _blanked_settings(self, engine: str, use: ContainerUse) -> dict[str, str]:
-        """Return empty values that keep a container from inheriting global settings, such as a password."""
+        """Return "" for each of the engine's settings that is set globally, but is not meant for containers.
+
+        `use.unshared` names them. Without this override, a container would inherit another server's password,
+        for example.
+        """
         settings = engine_settings(self._run.plugins.options).get(engine, ())
         shared = without_flags(
             (setting for setting in settings if setting.name in use.unshared), os.environ, self._file

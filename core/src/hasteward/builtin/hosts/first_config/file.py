@@ -67,7 +67,8 @@ def text_of(
 ) -> str:
     """Return a first configuration file: the repository's `values`, default jobs, and the clusters.
 
-    Each cluster comes with the comment for its table. An `append_only` repository gets no prune job.
+    Each cluster comes with the comment for its table. `mail` is the URL to notify, and `containers` a program
+    such as docker; both may be "". An `append_only` repository gets no prune job.
     """
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
     lines += assignments(values)
@@ -99,9 +100,10 @@ def sections(document: Document) -> Iterator[tuple[str, Document]]:
 
 
 def toml_of(document: Document, shown: Callable[[str, Value], Value]) -> str:
-    """Return a document as TOML, with each value passed through `shown`, which may mask it.
+    """Return a configuration as TOML. `shown(key, value)` returns the value to write, and may mask it.
 
-    A value that was not saved gets a placeholder, which is commented out unless it is a location.
+    None is a value that the backup has withheld as a possible secret. It gets a placeholder that is commented
+    out, except for `via` and `backups_path`: without these, the table would lead to another place.
     """
     lines = []
     for heading, values in sections(document):

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LastBackup:
-    """The backup that stands for a cluster. `fuller` is an older backup that ``latest`` may prefer to it."""
+    """A cluster's backup to restore. `fuller` is an older backup with rows or files that it excludes."""
 
     snapshot: Snapshot
     manifest: Manifest
@@ -71,8 +71,8 @@ class FormerConfig:
     """A host's recovered configuration, with the last backup of each cluster.
 
     `backups` are keyed by the name after ``-c``. The `unplaced` backups have no table, because no server was
-    found for them. `repository` names the table of the repository that was read: "" for the top of the file,
-    and None if it holds copies.
+    found for them. `repository` says where the document describes the repository that was read: the name of a
+    table, "" for the top of the file, or None if that is unknown because the backups are copies.
     """
 
     document: Document
@@ -103,12 +103,14 @@ def former_config(
 ) -> FormerConfig:
     """Rebuild a host's configuration from its backups, with default jobs if it had none.
 
-    The repository is not trusted, so no program that it names is started.
+    `known` are the settings that this installation knows, by name. The repository is not trusted, so no
+    program that it names is started.
     """
     backups = [_last_backup(run, repository, entries, known) for entries in host.clusters]
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
     if source and ("backups_path" in former.document or "repositories" in former.document):
+        # a copied backup names the repository that it was made in, not the one that is read now
         former.repository = None if source.snapshot.copied else source.saved["repository"]
     _assign_backups(run, former, backups, host.name)
     for entries in host.clusters:
@@ -124,7 +126,10 @@ def former_config(
 def _last_backup(
     run: Execution, repository: Repository, entries: Sequence[SnapshotEntry], known: Mapping[str, Setting]
 ) -> LastBackup:
-    """Read the first of a cluster's backups. An invalid saved configuration is dropped with a warning."""
+    """Read the backup to restore, which is the first of a cluster's `entries`, with its manifest.
+
+    If the configuration saved in it does not fit the `known` settings, it is dropped with a warning.
+    """
     entry, *others = entries
     selections = run.plugins.engine(entry.snapshot.tags.engine).info.selections
     snapshot = with_selection(repository, entry, selections).snapshot
@@ -134,13 +139,18 @@ def _last_backup(
         manifest = replace(manifest, configuration=None)
     backup = LastBackup(snapshot, manifest)
     if entry.gaps:
-        # a backup with gaps is not named by its id, which would skip the checks of ``latest``
+        # with `fuller`, the restore would name this backup by id, and skip the checks of ``latest``
         return backup
     return replace(backup, fuller=_fuller_backup(backup, others))
 
 
 def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[LastBackup], host: str) -> None:
-    """Give each backup its cluster in `former`, adding a table if needed, or note that it has none."""
+    """Record in `former` which configured cluster each backup of `host` belongs to.
+
+    A backup that matches no ``[clusters.NAME]`` table gets one from the settings saved with it. Without
+    these, it is only mentioned in a note. If the configuration has no clusters at all, they are worked out
+    from what runs on this machine.
+    """
     has_clusters = bool(former.tables or "containers" in former.document)
     _match_tables(former, backups, host)
     unknown = []
@@ -148,6 +158,7 @@ def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[Last
         if backup in former.backups.values():
             continue
         saved = backup.saved
+        # "cluster": the settings of a cluster that had no table; "table": the name of its table
         if saved.get("cluster"):
             former.add(backup, saved["cluster"])
         elif saved and saved["table"] not in {*saved["file"].get("clusters", ()), *former.tables}:
@@ -162,9 +173,11 @@ def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[Last
 
 
 def _fuller_backup(newest: LastBackup, older: Sequence[SnapshotEntry]) -> Snapshot | None:
-    """Return the last backup with rows or files that the newest backup excludes.
+    """Return the last older backup that has rows or files which the `newest` excludes, or None.
 
-    None if the newest backup lacks whole databases or directories: then ``latest`` has to choose.
+    A restore of ``latest`` may prefer that older backup, so the suggested command then names `newest` by its
+    id. If `newest` lacks whole databases or directories, the result is None, which leaves the choice to
+    ``latest``.
     """
     if any(entry.snapshot.time > newest.snapshot.time for entry in older):
         return None  # a backup by hand has followed the job's
@@ -182,11 +195,15 @@ def _included(snapshot: Snapshot) -> set[str]:
 
 
 def is_usable(saved: Mapping[str, Any], known: Mapping[str, Setting]) -> bool:
-    """Whether a `Manifest.configuration` is well-formed, and has only values that this release can read."""
+    """Whether the configuration that was `saved` in a backup is well-formed, and fits the `known` settings.
+
+    Values are parsed only to see whether that raises.
+    """
     try:
         for where, values in (*sections(saved["file"]), ("cluster", saved["cluster"])):
             shlex.split(values.get("via") or "")
             for key, value in values.items():
+                # only the top level (`where` is "") may contain tables, and only of the known kinds
                 if isinstance(value, dict) and (where or key not in TABLES):
                     return False
                 # only its engine knows the type of an option
@@ -198,9 +215,11 @@ def is_usable(saved: Mapping[str, Any], known: Mapping[str, Setting]) -> bool:
 
 
 def _match_tables(former: FormerConfig, backups: Sequence[LastBackup], host: str) -> None:
-    """Find the backup of each cluster table, and write the engine and the namespace into the table.
+    """Find the backup of each ``[clusters.NAME]`` table, and write its engine and namespace into the table.
 
-    The namespace has to be explicit, because its default is the name of the host, which may differ here.
+    The namespace has to be explicit: it defaults to the machine's name, which may differ from the old `host`.
+    It comes from the table, a backup made with that table, the top of the file, or the old default, in this
+    order.
     """
     for name, table in former.tables.items():
         values = former.document | table
@@ -242,6 +261,7 @@ def _reconstruct(run: Execution, former: FormerConfig, backups: Sequence[LastBac
             former.document["containers"] = program
             former.backups[cluster.name] = backup
         elif options and engine.layout(options).selection and manifest.member == str(HostRef()):
+            # directories that were saved on the host itself, without a command prefix
             former.add(backup, {"via": "", **options})
         else:
             waiting[cluster.engine, manifest.format, cluster.name, cluster.namespace] = backup
@@ -285,11 +305,12 @@ def _selection_settings(backup: LastBackup) -> dict[str, Any]:
 
 
 def _other_selections(backups: Sequence[SnapshotEntry]) -> Iterator[str]:
-    """Yield a note if a cluster's other backups hold data that its first backup does not select.
+    """Yield a note if a cluster's other backups hold data that ``backups[0]``, the one to restore, lacks.
 
     One restore brings back one backup, so the user has to know of the others.
     """
     first, *others = (_included(entry.snapshot) for entry in backups)
     only_in_others = sorted(set().union(*others) - first)
+    # an empty selection means everything
     if first and only_in_others:
         yield f"other backups of {backups[0].snapshot.tags.cluster} hold {some_of(only_in_others)}"

@@ -30,11 +30,11 @@ class HostData(Result):
 
 @dataclass(frozen=True, slots=True)
 class BackedUpHost:
-    """A machine, with the backups of each of its clusters. The first of them stands for the cluster."""
+    """A machine, with a list of backups for each of its clusters. Each list's first is the one to restore."""
 
     name: str
     clusters: Sequence[Sequence[SnapshotEntry]]
-    #: by cluster, the host that has backed it up since
+    #: the clusters that another host backs up now, each with that host's name
     moved: Mapping[str, str]
 
     @property
@@ -66,6 +66,7 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
     for name, backups in clusters.items():
         if current := unretired(backups, retired.get(name, {})):
             history = [entry.snapshot.tags for entry in current]
+            # the distinct hosts; without a host tag the namespace is used, whose default is the host's name
             last, *earlier = dict.fromkeys(tag_text(tags.host) or tags.namespace for tags in history)
             hosts[last].append(current)
             for host in earlier:

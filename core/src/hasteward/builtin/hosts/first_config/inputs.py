@@ -21,6 +21,7 @@ from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.setting import Value
 from hasteward.domain.errors import InvalidInput
 
+#: the backends that take their credentials from environment variables
 _NEED_VARIABLES = {"s3", "b2", "azure", "gs", "swift"}
 _HOST = r"[A-Za-z0-9][A-Za-z0-9.-]*"
 
@@ -35,6 +36,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
     folder = local_path(location)
     location = str(_absolute(folder)) if folder else location
     values = {setting.name: _value_for_file(settings.resolved(setting.name)) for setting in REPOSITORY}
+    # `password.WAYS` are the settings that can give the password; only the chosen one is added below
     values = {name: value for name, value in values.items() if value and name not in password.WAYS}
     values["backups_path"] = location
 
@@ -104,14 +106,15 @@ def _config_path(settings: Settings) -> Path:
     if named := settings.text("config"):
         return _absolute(named)
     user_file = default_path(os.environ)
-    # a file of root's own would be read instead of the machine's
+    # if root has a user file already, that would be read instead of the system's
     return user_file if user_file and (os.geteuid() != 0 or user_file.is_file()) else SYSTEM_FILE
 
 
 def _choose_password(settings: Settings, default_file: Path) -> tuple[Resolved, str]:
     """Return the password setting for the new file, and the password to write to `default_file`, or "".
 
-    A password is generated if none is given. An existing `default_file` is never replaced.
+    A password file, command or Secret that the user has named is used as it is. A password given as text goes
+    into `default_file`; if none is given, one is generated. An existing `default_file` is never replaced.
     """
     given = password.highest_priority(settings, password.WAYS)
     if given and given.setting.name != password.TEXT:

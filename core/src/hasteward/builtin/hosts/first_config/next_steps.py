@@ -101,6 +101,7 @@ def _recovered_cluster(
     if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
         restore += " --original-is-gone"
     restores = _options_of_restores(recovery, name, backup)
+    # None marks a value that the backup has withheld
     if recovery.gone and recovery.former.tables.get(name, {}).get("via", "") is None:
         commands = [restore + _flags(recovery, options) for options in restores]
         hint = f"write it into [clusters.{name}]; then, if its data is lost: " + "\n".join(commands)
@@ -125,6 +126,7 @@ def _recovered_cluster(
     if recovery.repository and without_passwords(recovery.repository) == recovery.repository:
         restore += f" --backups-path {shlex.quote(recovery.repository)}"
     if backup.fuller:
+        # ``latest`` might choose the older backup that has more
         restore += f" --snapshot {backup.snapshot.short_id}"
     consent = " --yes" if recovery.run.confirmation.agreed else ""
     first, *further = (restore + _flags(recovery, options) + consent for options in restores)
@@ -135,7 +137,11 @@ def _recovered_cluster(
 def _options_of_restores(
     recovery: Recovery, name: str, backup: LastBackup | None
 ) -> list[Mapping[str, Value]]:
-    """Return the engine's options for each restore of a cluster. A container has no table and needs none."""
+    """Return the engine's options for each restore command that the cluster `name` needs on a new host.
+
+    Some directories need a restore of their own. ``[{}]`` means a single restore without options, as for a
+    container, which has no ``[clusters.NAME]`` table.
+    """
     former = recovery.former
     if backup is None or name not in former.tables:
         return [{}]
@@ -154,7 +160,11 @@ def _flags(recovery: Recovery, options: Mapping[str, Value]) -> str:
 
 
 def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[str]:
-    """Yield notes about the data that the restores do not put into place."""
+    """Yield notes about the data that the restores do not put into place.
+
+    That is data which the backup excludes, and system directories, which are restored ``--into`` another
+    place. `restores` are the options of each restore command.
+    """
     if backup.fuller:
         missing = ", ".join(backup.lacks(backup.fuller))
         yield (
@@ -188,7 +198,10 @@ def _missing_here(recovery: Recovery) -> Iterator[str]:
 
 
 def _missing_repository(recovery: Recovery, location: str, heading: str) -> Iterator[str]:
-    """Yield a line if `location`, from the table `heading`, is a local path without a repository."""
+    """Yield a warning line if `location` is a local path without a repository.
+
+    `heading` is where the configuration names it, such as ``[repositories.usb]``, or "" for the top.
+    """
     if location in recovery.document.get("repositories", ()):
         return  # the name of a table, not a path
     folder = local_path(location)

@@ -47,8 +47,7 @@ _ACCESS_SETTINGS = (password.WAYS, password.CREDENTIALS)
 class Recovery:
     """Another host's configuration, adapted to this machine.
 
-    If the host is `gone`, this machine takes its place; otherwise it becomes a copy without jobs. `values`
-    are the settings with which this machine has opened the repository.
+    If the host is `gone`, this machine takes its place; otherwise it becomes a copy without jobs.
     """
 
     def __init__(
@@ -61,7 +60,11 @@ class Recovery:
         mail: str,
         gone: bool,
     ) -> None:
-        """Read the host's configuration from its backups, and adapt it in memory. Nothing is written."""
+        """Read the host's configuration from its backups, and adapt it in memory. Nothing is written.
+
+        `values` are the settings with which this machine has opened the repository. `mail`, unless "",
+        replaces the host's `notify`. If the host is `gone`, this machine takes its place.
+        """
         self.run = run
         self.host = host.name
         self._values = values
@@ -90,9 +93,10 @@ class Recovery:
                 del values[key]
 
     def _drop_hidden(self) -> None:
-        """Mark as not saved each value of which our output would mask more than a plain password.
+        """Drop each value that the user could not review in full, by setting it to None ("not saved").
 
-        The masked part could hold a command, and the user would agree to it unseen.
+        Our output masks passwords in URLs. A forged configuration could hide a command in the masked part,
+        and the user would approve it unseen. Only passwords of harmless characters are allowed there.
         """
         for _, values in sections(self.document):
             for key in values.keys() - {*TABLES, *ADDRESSES, "backups_path"}:
@@ -106,6 +110,7 @@ class Recovery:
         """Keep the host's whole configuration, but open its repository as this machine has opened it."""
         top = self.document
         location = str(self._values["backups_path"])
+        # Find the table that describes the opened repository. The name "" stands for the top of the file.
         tables = {**top.get("repositories", {}), "": top}
         name = self.former.repository
         for candidate, values in tables.items():
@@ -114,6 +119,7 @@ class Recovery:
                 break
         self._update_repository(tables.get(name, {}), location)
         if name != "":
+            # it is not the default repository, so the restore commands must name it
             self.repository = name or location
         namespaces = self._namespaces()
         if len(namespaces) == 1 and "containers" in top:
@@ -124,7 +130,9 @@ class Recovery:
     def _update_repository(self, table: Document, location: str) -> None:
         """Replace the location, password and credentials in a repository's table with this machine's."""
         if "require_mount" not in self._values and table.get("backups_path") != location:
+            # that requirement was about the old location
             table.pop("require_mount", None)
+        # Each group lists the ways to give the password, or the credentials. Ours replaces all of its group.
         for alternatives in _ACCESS_SETTINGS:
             given = {key: value for key, value in self._values.items() if key in alternatives}
             if not given:
@@ -169,9 +177,13 @@ class Recovery:
         }
 
     def is_here(self, name: str) -> bool:
-        """Whether the cluster's settings surely lead to this machine. Without a table it is a container."""
+        """Whether the settings of the cluster `name` surely lead to this machine, and not to a remote server.
+
+        A name without a ``[clusters.NAME]`` table, including "", is taken for a container.
+        """
         top = self.former.document
         if name not in self.former.tables:
+            # test a sample prefix such as ``docker exec container``; an unknown program never passes
             return is_this_machine([*words_of(top.get("containers") or HIDDEN), "exec", "container"])
         values = top | self.former.tables[name]
         engine = self.run.plugins.engines.get(str(values.get("engine")).lower())
@@ -206,8 +218,10 @@ class Recovery:
         return descriptions
 
     def plan(self, file: Path, aside: Path | None) -> Plan:
-        """Return the plan that the user confirms before `file` is written. An existing file is kept as
-        `aside`.
+        """Return the plan that the user confirms before `file` is written.
+
+        It lists the adopted settings that can run programs or send data away. `aside` is where the existing
+        file is kept, or None if there is nothing to keep.
         """
         steps = [f"keep the present {file} as {aside.name}"] if aside else []
         steps.append(f"write {file}, {'with the jobs of that host' if self.gone else 'without jobs'}")
@@ -255,7 +269,10 @@ def _masked(key: str, value: Value) -> Value:
 
 
 def _without_plain_secrets(value: Value) -> Value:
-    """Mask the passwords in a command, unless the mask could hide code that the user is asked to approve."""
+    """Mask the passwords in a command, unless the mask could hide code that the user is asked to approve.
+
+    So a command stays unmasked if it has a pipe, or if a password has characters such as ``$`` or ``;``.
+    """
     if not isinstance(value, str | list | tuple) or "|" in str(value):
         return value
     secrets = secrets_in(value)

@@ -152,12 +152,16 @@ class FirstConfigRequest:
             self.console.note(["The repository has backups of", *(f"  {host.data}" for host in hosts)])
             if name := self.console.ask("Which of them is to come back here? Its name, or Enter for none: "):
                 return self._adopt_host_config(run, repository, named_host(hosts, name))
-            # the backups of this machine would continue those of a namesake
+            # still warn of a host with this machine's name, because new backups would continue its series
             hosts = [host for host in hosts if host_name((), host.name) == host_name((), platform.node())]
         return self._write_new_config(run, [host.data for host in hosts], missing=False)
 
     def _without_peers(self, run: Execution, hosts: Sequence[BackedUpHost]) -> list[BackedUpHost]:
-        """Leave out the hosts that have only backed up clusters of which this machine is a member too."""
+        """Leave out the hosts that have only backed up clusters of which this machine is a member too.
+
+        Such a host is a peer, and is not offered for a takeover. Engines report a namespace only for a
+        cluster with members on several machines.
+        """
         shared = {local.namespace for _, local in survey(run.plugins) if local.namespace}
         others = []
         for host in hosts:
@@ -171,6 +175,7 @@ class FirstConfigRequest:
 
         Raises WrongPassword if there is no terminal, or nothing is typed.
         """
+        # the error must not point to the generated password, which the user never gave
         run.password_source = ""
         with suppress(EOFError):
             typed = getpass.getpass("Password of the repository: ").strip() if self.console else ""
@@ -185,8 +190,9 @@ class FirstConfigRequest:
     def _adopt_host_config(
         self, run: Execution, repository: Repository, host: BackedUpHost
     ) -> FirstConfigData:
-        """Write the configuration of `host` once its plan is approved, keeping a copy of a differing old
-        file.
+        """Write the configuration of `host`, taken from its backups, once the user has approved it.
+
+        An existing file with other content is kept as ``FILE.before-...``.
         """
         gone = self.original_is_gone
         if self.console and not gone:
@@ -220,8 +226,8 @@ class FirstConfigRequest:
     def _approve(self, run: Execution, plan: Plan) -> bool:
         """Ask for approval of the plan, and return whether to carry it out.
 
-        On a terminal, the refusal must not suggest ``--yes``: that skips the earlier questions, and so does
-        something else.
+        If the user declines on a terminal, the usual hint to add ``--yes`` is replaced. ``--yes`` would also
+        skip the questions which host is meant and whether it is gone, and so lead to another plan.
         """
         try:
             return run.approve(plan)
@@ -240,6 +246,7 @@ class FirstConfigRequest:
         """Write a configuration for what runs on this machine, and create the repository if it is `missing`.
 
         A cluster with a problem is written too, so that its backup fails every night and is not forgotten.
+        `hosts` have backups in the repository already; they only appear in hints on how to take their place.
         """
         discovered = self._survey(run)
         program, containers = find_program(run)
@@ -297,9 +304,7 @@ class FirstConfigRequest:
             return False
 
     def _survey(self, run: Execution) -> list[tuple[ClusterRequest, str]]:
-        """Return a uniquely named request and a description for each server or directory that engines
-        find.
-        """
+        """Return a uniquely named request and a description for each server or directory found here."""
         namespace = host_name((), platform.node()) or "localhost"
         clusters: dict[str, tuple[ClusterRequest, str]] = {}
         for engine, local in survey(run.plugins, self.directories):

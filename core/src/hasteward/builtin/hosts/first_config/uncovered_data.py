@@ -47,6 +47,7 @@ class _HostCluster:
         """Whether this cluster's settings lead to `server`, which `engine` has found on this machine."""
         if engine != self.engine or not stays_here(self.prefix):
             return False
+        # the engine may supply its own test; otherwise the cluster must have all of the server's options
         if server.is_reached:
             return server.is_reached(self.options, self.prefix)
         return server.options.items() <= self.options.items()
@@ -84,6 +85,7 @@ def _host_clusters(inputs: Inputs) -> Iterator[_HostCluster]:
     """Yield the valid clusters of the configuration file that are outside Kubernetes."""
     file = inputs.settings.file
     run = inputs.execution
+    # the top of the file may describe a cluster too
     at_top = [Table(file, "clusters")] if NAME.name in file.values else []
     for table in (*at_top, *cluster_tables(file, run).values()):
         # a table that is wrong covers nothing, and its own runs say why
@@ -99,8 +101,9 @@ def _host_clusters(inputs: Inputs) -> Iterator[_HostCluster]:
 def _uncovered_servers(inputs: Inputs, clusters: Sequence[_HostCluster]) -> Iterator[Uncovered]:
     """Yield the database servers on this machine that none of the `clusters` reaches.
 
-    A server or configuration file in a temporary folder is taken for an experiment. The server is then
-    reported only if its socket is below the file's folder, or beside that of a covered server.
+    Experiments should cause no warnings. So if the server's socket or the configuration file is in a
+    temporary folder, the server is reported only if the two seem to belong together: the socket is below the
+    file's folder, or beside the socket of a covered server.
     """
     file = inputs.settings.file.path
     if file is None:
@@ -161,13 +164,14 @@ def _uncovered_containers(containers: Containers, clusters: Sequence[_HostCluste
             for path, source in container.mounts.items()
             if not (path in handled or _is_within(source, saved_on_host))
         ]
+        # a command to suggest, which shows how much data is not saved
         sizes = shlex.join(
             (*containers.program, "exec", "--user", "0", container.name, "du", "-sh", *unsaved)
         )
         own_clusters = [cluster for cluster in clusters if cluster.enters(container) or cluster.name == name]
         has_unsaved_data = unsaved or (database and not container.mounts)
         if own_clusters:
-            # a database's dump stands for all mounts of its container
+            # a cluster without paths is a database, whose dump covers all mounts of its container
             if all(cluster.paths for cluster in own_clusters):
                 yield from _forgotten_mounts(container, own_clusters[0], unsaved, sizes)
         elif has_unsaved_data and not container.label("policy"):

@@ -29,6 +29,7 @@ _KEPT_VARIABLES = (
     *("HOME", "PATH", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"),
     *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"),
 )
+#: variables with settings or credentials, which the timer does not get
 _LOST_PREFIXES = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")
 #: a shell may have these for one task only, and they may hold a password or lead to another server
 _SHELL_VARIABLES = r"TMPDIR|PG[A-Z_]+|SSL_CERT_(FILE|DIR)|(?i:(https?|all|no)_proxy)"
@@ -96,6 +97,7 @@ def _install_work(inputs: Inputs) -> Work:
     call = _timer_call(file, inputs)
     run_settings = Catalog(lambda: inputs.execution.plugins).settings_of("run")
     update = partial(update_alarm, settings=resolve_job(run_settings, {}, {}, settings.file), planned=planned)
+    # whoever can change one of these paths decides what the timer runs, so root's timer checks their owners
     places = (sys.executable, __file__, str(file), find_program().path, *call.environment["PATH"].split(":"))
     trusted = [Path(place) for place in places if os.access(place, os.F_OK)]
     name = settings.text("scheduler")

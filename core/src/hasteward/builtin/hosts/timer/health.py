@@ -30,7 +30,11 @@ _PROBLEMS = {
 
 
 def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) -> Iterator[Evidence]:
-    """Yield what is wrong with this user's timer for this configuration file, or that nothing starts jobs."""
+    """Yield the problems of the timer that runs this configuration file, for ``get status``.
+
+    If there is no such timer, report jobs that nothing has ever started. The repositories' `listings` can
+    show that something else starts them.
+    """
     file = inputs.settings.file
     if file.path is None:
         return
@@ -61,6 +65,7 @@ def _warn_of_other_file(inputs: Inputs, call: TimerCall) -> None:
     A user who names no file would take the status for that of the timer's jobs.
     """
     file = inputs.settings.file
+    # `file.hidden` is the machine's file if the user's own file hides it; that has its own warning
     if not inputs.settings.text("config") and call.config != str(file.hidden):
         text = f"{file.path} is used, but the timer runs another file: {command_for('get status', call)}"
         inputs.execution.warn("config.hidden", text)
@@ -94,5 +99,5 @@ def _recorded_failure(call: TimerCall | None) -> str:
 
 
 def command_for(words: str, call: TimerCall) -> str:
-    """Return a command with the timer's configuration file."""
+    """Return ``hasteward WORDS --config FILE`` with the timer's configuration file, for a hint."""
     return f"hasteward {words} --config {shlex.quote(call.config)}"

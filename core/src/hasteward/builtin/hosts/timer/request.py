@@ -64,8 +64,9 @@ class InstallTimerRequest:
     update: Callable[[Alarm], None] = lambda _: None
 
     def perform(self, run: Execution) -> TimerData:
-        """Install the timer and its alarm. Another scheduler's timer is removed last, so one always
-        exists.
+        """Install the timer, and the alarm script that notifies if hasteward itself cannot.
+
+        A timer of the other scheduler is removed last, so that there is never a moment without a timer.
         """
         chosen = self._choose_scheduler()
         texts = chosen.texts(self.call)
@@ -88,7 +89,9 @@ class InstallTimerRequest:
     def _install_alarm(self, run: Execution, written: TimerCall | None) -> bool:
         """Install the alarm script, and return whether the timer can use it. A failure is only a warning.
 
-        `written` is the call as it stands in the timer's text, which may have left the alarm out.
+        The script notifies if hasteward cannot start or is killed. `written` is the command as parsed back
+        from the new units or cron line. It lacks the alarm if the line was too long for cron, or if there is
+        no home directory for the script.
         """
         if written is None or not written.alarm:
             _warn_silent(run, "the line for cron is too long" if self.call.alarm else "HOME is not set")

@@ -132,8 +132,9 @@ class Systemd:
         return None
 
     def failure(self) -> UnitFailure | None:
-        """Return how the last run failed, or None. systemd keeps the state ``failed`` until the next
-        start.
+        """Return how the last run failed, or None. A run that was stopped gets the status INTERRUPTED.
+
+        systemd keeps the state ``failed`` until the next start.
         """
         shown = self._run_unchecked("show", "--property=ActiveState,Result,ExecMainStatus", _SERVICE).output
         unit = {}
@@ -166,7 +167,10 @@ class _Cron:
         return not {"cron", "crond"}.isdisjoint(_process_names())
 
     def obstacle(self) -> tuple[str, str] | None:
-        """Return a problem and its remedy if cron is not running. With ``hidepid``, a user cannot tell."""
+        """Return a problem and its remedy if cron is not running, else None.
+
+        If /proc hides other users' processes (``hidepid``), cron cannot be seen, and is assumed to run.
+        """
         if self.is_running() or not os.access("/proc/1/comm", os.R_OK):
             return None
         return "cron is not running", "start it"

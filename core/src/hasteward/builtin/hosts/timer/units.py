@@ -1,4 +1,4 @@
-"""The text of the systemd units and of the line for cron. Paths and values stay text in both."""
+"""The text of the systemd units and of the cron line. Paths and values are quoted against expansion."""
 
 from __future__ import annotations
 
@@ -36,8 +36,9 @@ WantedBy=timers.target
 
 @dataclass(frozen=True, slots=True)
 class TimerCall:
-    """What the timer starts, and with which variables. The script `alarm` follows it, and the units `after`
-    come before it.
+    """The command that the timer starts, with its environment.
+
+    `alarm` is the path of the script that runs afterwards, or "". `after` are systemd units to wait for.
     """
 
     argv: tuple[str, ...]
@@ -47,7 +48,7 @@ class TimerCall:
 
     @property
     def config(self) -> str:
-        """The configuration file."""
+        """The path of the configuration file. The command ends with ``--config FILE``."""
         return self.argv[-1]
 
     def __post_init__(self) -> None:

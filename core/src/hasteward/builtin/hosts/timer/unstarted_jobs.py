@@ -25,9 +25,10 @@ _SCHEDULER_FILES = ("crontab", "cron.*/*", "systemd/system/*.service")
 
 
 def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -> Iterator[Evidence]:
-    """For a file without our timer, yield an obstacle if there is no sign that its scheduled jobs start.
+    """Yield a problem if the configuration has scheduled jobs, but nothing seems to start them.
 
-    Any past run counts as a sign, because a user's script cannot be distinguished from a person.
+    The caller has found no timer of ours. The user may have another way, so a cron line, a unit, a scheduled
+    backup in `listings` or any past run is enough. A run by hand counts, because it looks like a script's.
     """
     try:
         file = Jobs(inputs)
@@ -66,14 +67,17 @@ def _has_backup_of_job(
 
 
 def _is_by_scheduler(tags: SnapshotTags, planned: PlannedJob) -> bool:
-    """Whether the job has made the backup, or a user's own ``backup --schedule``."""
+    """Whether the backup with these `tags` was made by the job, or by a user's own ``backup --schedule``."""
     if tags.schedule_name:
         return tags.schedule_name == text_tag(f"{planned.job.name}/{planned.cluster}")
     return bool(tags.schedule)
 
 
 def _has_own_scheduler(inputs: Inputs) -> bool:
-    """Whether the user has written a cron line or a unit, whose first time may be still to come."""
+    """Whether a cron line or systemd unit that the user has written calls hasteward.
+
+    It may not have run yet, so the jobs' history would not show it.
+    """
     texts: list[str] = []
     with suppress(HastewardError):
         texts += map(os.fsdecode, Crontab(inputs.environment()).lines())

@@ -1,7 +1,8 @@
 """Use a repository on a PersistentVolumeClaim from a machine that has not mounted it.
 
-The command makes its request here, as always. `job` starts a Job that mounts the PVC, `worker` is the
-process in it, and `follower` sends it the request and shows what it reports, as if the run were here.
+The command builds its request on the user's machine, as always. `job` starts a Job that mounts the PVC, and
+`worker` is the process in it. On the user's machine, `follower` sends the request to the worker and shows
+what it reports, as if the run were local.
 """
 
 from __future__ import annotations

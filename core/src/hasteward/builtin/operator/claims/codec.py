@@ -22,16 +22,20 @@ _COLLECTIONS = {"tuple": tuple, "list": list, "frozenset": frozenset, "set": set
 
 
 def encoded(value: Any, swap: Callable[[Any], Any] = lambda value: value) -> bytes:
-    """Return `value` as one line of JSON. `swap` returns what is sent in place of each dataclass."""
+    """Return `value` as one line of JSON, to send to or from the worker's Job.
+
+    `swap` is called with each dataclass in `value`, and returns what to send instead. The sender uses it to
+    replace what only its own machine can reach, such as a password file.
+    """
     return json.dumps(_to_json(value, swap)).encode() + b"\n"
 
 
 def decoded(data: bytes, *, request: bool = False) -> Any:
-    """Return the value of a line of JSON. Raise DependencyError if it uses something that this release lacks.
+    """Return the value in a line from `encoded`. Raise DependencyError if this release cannot rebuild it.
 
-    An unknown field is an error in a `request`, because it may change the request's meaning. Elsewhere it is
-    dropped. Only a request may make us import a plugin's module: its sender can run anything in the pod
-    anyway.
+    `request` is set for a line that goes to the worker. There, an unknown field is an error, because it may
+    change what is asked; in a reply it is dropped. Only a request may make us import a plugin's module,
+    because its sender can run anything in the pod anyway.
     """
     try:
         return _from_json(json.loads(data), request)
@@ -44,7 +48,10 @@ def decoded(data: bytes, *, request: bool = False) -> Any:
 
 
 def _to_json(value: Any, swap: Callable[[Any], Any]) -> Any:
-    """Return JSON's own values unchanged, and any other value as ``[type name, content]``."""
+    """Return JSON's own values unchanged, and any other value as ``[type name, content]``.
+
+    `swap` is called with each dataclass, and returns what to encode in its place.
+    """
     if isinstance(value, Enum):
         return [wire_name(type(value)), value.value]
     if value is None or isinstance(value, str | int | float):
@@ -66,7 +73,10 @@ def _to_json(value: Any, swap: Callable[[Any], Any]) -> Any:
 
 
 def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
-    """Encode a dataclass without the fields that have their default, which an older release may not know."""
+    """Encode a dataclass as ``[type name, fields]``. `swap` may replace each dataclass nested in it.
+
+    Fields that have their default are left out, because the receiver may be an older release without them.
+    """
     content = {}
     for field in dataclasses.fields(instance):
         if not field.init:
@@ -78,9 +88,10 @@ def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
 
 
 def _released_class(error: HastewardError) -> type:
-    """Return the error's nearest class that every release knows. The error keeps its own code.
+    """Return the class as which to send an error: its own, or the nearest base that every release knows.
 
-    Release 4866807c lacks `Held` and `Overtaken`, and a private class may be missing in any release.
+    The receiver may be another release. Release 4866807c lacks `Held` and `Overtaken`, and any may lack a
+    private class. The error keeps its own code.
     """
     for cls in type(error).__mro__:
         if cls not in {Held, Overtaken} and not cls.__name__.startswith("_"):
@@ -89,7 +100,10 @@ def _released_class(error: HastewardError) -> type:
 
 
 def _from_json(value: Any, is_request: bool) -> Any:
-    """Rebuild the value that `_to_json` has encoded."""
+    """Rebuild the value that `_to_json` has encoded.
+
+    `is_request` is set for a message to the worker, which may import plugins and must have no unknown fields.
+    """
     if not isinstance(value, list):
         return value
     type_name, content = value
@@ -119,7 +133,11 @@ def _error_from_json(cls: type[HastewardError], content: list[Any]) -> Hasteward
 
 
 def _dataclass_from_json(cls: Any, content: dict[str, Any], is_request: bool) -> Any:
-    """Rebuild a dataclass. An unknown field raises TypeError in a request, and is dropped elsewhere."""
+    """Rebuild a dataclass, which another release may have sent.
+
+    An unknown field raises TypeError in a request, because it may change what is asked. Elsewhere it is
+    dropped.
+    """
     known_fields = {field.name for field in dataclasses.fields(cls)}
     arguments = {}
     for name, value in content.items():

@@ -1,4 +1,4 @@
-"""The follower's end of the two FIFOs."""
+"""The connection from the user's machine to the two FIFOs in the worker's pod."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from hasteward.builtin.operator.claims.messages import FROM_WORKER, HEADER, TO_W
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Kubernetes, Output, PodRef
 
-#: An exec outlives its client, but its input ends. Then the reader is killed, which the worker notices.
+#: Prints the FIFO until stdin ends. An exec outlives its client, so the script then kills its reader, by
+#: which the worker notices that the client has gone.
 _READ_SCRIPT = 'until [ -p "$0" ]; do sleep .1; done; cat "$0" & cat >/dev/null; kill $!'
 _WRITE_SCRIPT = '[ -p "$0" ] && head -n 1 >"$0"'
 _STALL_SECONDS = 120.0
@@ -28,6 +29,7 @@ class Connection:
     """
 
     def __init__(self, api: Kubernetes, pod: PodRef) -> None:
+        """Start the threads that read the frames of the worker in `pod`, and send it keepalives."""
         self._api = api
         self._pod = pod
         self._frames: queue.Queue[tuple[Frame, bytes]] = queue.Queue(_MAX_QUEUED_FRAMES)
@@ -67,7 +69,7 @@ class Connection:
                 raise ConnectionError(self._end_reason)
 
     def close(self) -> None:
-        """End the exec, at its next frame."""
+        """Tell the threads to stop, without waiting. The reader ends its exec when the next frame arrives."""
         self._closed.set()
 
     def _send_keepalives(self) -> None:
@@ -77,8 +79,7 @@ class Connection:
                 self.send(b"\n")
 
     def _read(self) -> None:
-        """Queue the worker's frames until it ends or the connection fails, and record the reason of a
-        failure.
+        """Queue the worker's frames until it ends or the connection fails, and record why it failed.
 
         Keepalives are dropped, except as the first frame, which shows that the worker is listening.
         """

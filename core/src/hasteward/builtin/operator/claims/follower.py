@@ -34,7 +34,7 @@ from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 
-#: such a Job gives every prune this token, whatever it removes; it refuses any other token itself
+#: the token that the Job of an older image gives every prune, whatever it removes; it refuses other tokens
 ANY_PRUNE = Plan("prune the repository", ()).token
 
 #: An image of 985aa077 or before ignores these options, and would then work on another server.
@@ -42,7 +42,11 @@ _MEMBER_OPTIONS = ("selector", "primary_only")
 
 
 def for_an_older_job(run: Execution, request: Any) -> Any:
-    """Return the request as earlier releases would have sent it, or None if it has no such form."""
+    """Return the request without the fields that older releases lack; None if there is nothing to remove.
+
+    The Job runs the operator's image, which may be older than this program and rejects unknown fields. The
+    fields are a prune's `by_hand`, a restore's `force_is_inherited` and a cluster's `selection`.
+    """
     if getattr(request, "by_hand", None):
         return with_one_policy(run, request, request.by_hand)
     options = getattr(request, "options", None)
@@ -51,7 +55,7 @@ def for_an_older_job(run: Execution, request: Any) -> Any:
         request = replace(request, options=replace(options, force_is_inherited=False))
         return for_an_older_job(run, request) or request
     cluster = getattr(request, "cluster", None)
-    # By identity, as in the codec: a selection that only equals the default is sent too.
+    # ``is not``, because the codec leaves a field out only if it is the very default object.
     if isinstance(cluster, ClusterRequest) and cluster.selection is not WHOLE:
         # The databases to restore are named elsewhere in the request, so the same data comes back.
         return replace(request, cluster=replace(cluster, selection=WHOLE))
@@ -59,9 +63,13 @@ def for_an_older_job(run: Execution, request: Any) -> Any:
 
 
 class Follower:
-    """Implements `hasteward.ports.request.Worker`. The Job is created for the first request."""
+    """Runs requests in a Job that mounts the repository's PVC, and follows them from the user's machine.
+
+    Implements `hasteward.ports.request.Worker`. The Job is created for the first request.
+    """
 
     def __init__(self, run: Execution, repositories: tuple[RepositoryRequest, ...]) -> None:
+        """Prepare a Job for the `repositories`, of which at least one is on a PVC. Nothing is created yet."""
         self._run = run
         self._pvc_repository = next(repository for repository in repositories if repository.claim)
         self._job = WorkerJob(run, self._pvc_repository, repositories)
@@ -75,6 +83,7 @@ class Follower:
         try:
             return self._perform_with_fallback(request)
         except DependencyError as error:
+            # the Job's release does not know the field that marks these options
             if error.code == "claim.release" and "selects_member" in error.message:
                 raise DependencyError(
                     "the operator's image is too old for --selector and --primary-only",
@@ -102,6 +111,7 @@ class Follower:
         An interrupt is passed on to the worker. An output file only appears if its digest matches.
         """
         run = self._run
+        # a function cannot be sent, so `ask` is reset; the worker sends its question as a message
         confirmation = replace(run.confirmation, ask=Confirmation().ask)
         order = Order(request, run.run.id, run.command, confirmation, run.notes)
         line = encoded(order, self._for_the_job)
@@ -144,7 +154,7 @@ class Follower:
     def _follow(self, connection: Connection, output: _Output | None) -> Done:
         """Replay the worker's events, answer its questions and write its data, until the order is done.
 
-        Without an `output`, data and questions are dropped.
+        `output` is None after an interrupt. Data and questions are then dropped.
         """
         while True:
             kind, body = connection.receive()
@@ -173,6 +183,7 @@ class Follower:
             raise interrupt  # the worker has finished its output file, but the rest of the data was dropped
         if isinstance(done.error, Interrupted):
             name = getattr(interrupt, "signal_name", "SIGINT")
+            # the worker stops itself with SIGTERM; name the signal that the user has sent instead
             done.error.message = done.error.message.replace("SIGTERM", name)
         return done
 
@@ -191,6 +202,7 @@ class Follower:
             case ClusterRequest() if part.via is not None:
                 raise self._unreachable_from_job(part.cluster.name, "use another repository for it")
             case ClusterRequest() if any(part.options.get(name) for name in _MEMBER_OPTIONS):
+                # An old image would ignore these options, and use another server. This field makes it refuse.
                 return replace(part, selects_member=True)
             case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
                 raise DependencyError(
@@ -203,6 +215,7 @@ class Follower:
                     "another Kubernetes cluster", "use a repository that both can reach"
                 )
             case Access():
+                # the Job uses its service account, not this machine's kubeconfig
                 return Access()
             case _:
                 return part
@@ -218,9 +231,13 @@ class Follower:
 
 
 class _Output:
-    """The file that a request names as its `output_file`. It appears when `stack` closes without an error."""
+    """The local file that receives the worker's data, for a request with an `output_file`."""
 
     def __init__(self, run: Execution, request: Any, stack: contextlib.ExitStack) -> None:
+        """Check that the request's output file, if it has one, can be written on this machine.
+
+        The file is opened on `stack` with the first data, and appears when `stack` closes without an error.
+        """
         self._run = run
         self._stack = stack
         named: tuple[str, bool] = getattr(request, "output_file", ("", False))
@@ -239,7 +256,10 @@ class _Output:
         self._file.write(memoryview(data))
 
     def prove(self, digest: str) -> None:
-        """Raise Unproven unless what has arrived is what the worker has checked and sent."""
+        """Raise Unproven unless the received data has `digest`, the SHA-256 of what the worker has sent.
+
+        Without a digest and without data, the run had no output file, and there is nothing to check.
+        """
         if not digest and self._file is None:
             return
         self.write(b"")  # creates the file if the output is empty
@@ -252,10 +272,10 @@ class _Output:
 
 
 def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> PruneRequest:
-    """Return the request with a single policy that keeps what is configured for any of its clusters.
+    """Return the prune request with a single retention that is generous enough for all its clusters.
 
-    An older Job cannot apply a retention per cluster, and must not remove a backup that a cluster should
-    keep.
+    `by_hand` looks up each cluster's configured retention, for the ``--keep`` options that were not given.
+    The Job of an older image cannot do that, and must not remove a backup that any cluster should keep.
     """
     listed = run.perform(BackupsRequest(request.repository, "", request.namespace, request.cluster))
     backups = [

@@ -49,11 +49,15 @@ _SLOW_SECONDS = 15.0
 
 
 class WorkerJob:
-    """A Job that mounts the PVCs of `repositories`. The PVC of `claimed` determines the Job's namespace."""
+    """A Job that mounts the PVCs of repositories, and runs ``hasteward worker``."""
 
     def __init__(
         self, run: Execution, claimed: RepositoryRequest, repositories: tuple[RepositoryRequest, ...]
     ) -> None:
+        """Prepare a Job that mounts the PVCs of `repositories`. Only `start` creates it.
+
+        `claimed` is the repository whose PVC determines the Job's namespace.
+        """
         self._run = run
         self._pvc_repository = claimed
         self._repositories = repositories
@@ -109,9 +113,10 @@ class WorkerJob:
                 self._api.delete(JOBS, self._namespace, self._name)
 
     def with_account(self, hint: str) -> str:
-        """Insert the Job's service account into a hint that grants a role: the Job lacks it, not the user.
+        """Fill in the Job's service account in a `hint` whose kubectl command grants a ClusterRole.
 
-        The role gets the name that it has in the operator's installation.
+        The error came from the Job, so its account lacks the privilege, not the user. The role's name gets
+        the suffix that the chart has given it.
         """
         hint = _CLUSTER_ROLE.sub(lambda role: role[0] + self._role_suffix, hint)
         return _ANY_ACCOUNT.sub(f"--serviceaccount={self._namespace}:{self._account}", hint)
@@ -176,6 +181,7 @@ class WorkerJob:
             repository.location: repository.claim for repository in self._repositories if repository.claim
         }
         command = ("hasteward", "worker")
+        # the kind of task only selects the failure policy, which is removed below
         body = job_body(
             replace(settings, retries=0), TaskKind.CHECK, command, claims, _LABELS, zone=local_zone()
         )
@@ -196,6 +202,7 @@ class WorkerJob:
             [password.reference.partition("/")[0]] if isinstance(password, PasswordSecret) else []
         )
         candidates: dict[str, Json] = {}
+        # "" lists all namespaces
         for namespace in (*likely_namespaces, ""):
             try:
                 deployments = self._api.list(DEPLOYMENTS, namespace, labels=_OPERATOR_SELECTOR)

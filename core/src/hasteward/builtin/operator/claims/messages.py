@@ -65,7 +65,7 @@ class Stop:
 
 @dataclass(frozen=True, slots=True)
 class PlanQuestion:
-    """Whether the plan that was sent last is confirmed."""
+    """The worker asks the user to confirm the plan that it has sent last."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -60,9 +60,10 @@ class WorkerRequest:
     command: ClassVar[str] = "worker"
 
     def perform(self, run: Execution) -> WorkerData:
-        """Carry out orders until the follower leaves or interrupts, and end with the last order's outcome.
+        """Carry out requests from the user's machine (the follower), until it leaves or interrupts.
 
-        The Job's status and log then show that outcome, even if the follower has not seen it.
+        The worker ends with the last request's result or error, so that the Job's status and log show it even
+        if the follower has not seen it.
         """
         done = Done()
         with contextlib.closing(_Link()) as link:
@@ -81,7 +82,10 @@ class WorkerRequest:
 
 
 def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
-    """Run an order, and send its events, its confirmation prompt and its output file to the follower."""
+    """Run an order, and send its events, confirmation prompt and output file to the user's machine.
+
+    `outer` is the run of ``hasteward worker`` itself.
+    """
 
     def ask() -> bool | None:
         link.send(PlanQuestion())
@@ -111,8 +115,10 @@ class _Link:
     """
 
     def __init__(self) -> None:
+        """Create the two FIFOs through which the user's machine talks to this pod, and a thread for each."""
         self._frames: queue.SimpleQueue[tuple[Frame, bytes]] = queue.SimpleQueue()
         self._received: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        #: limits the data frames in memory, so that a slow reader slows the export down
         self._free_slots = threading.Semaphore(_MAX_QUEUED_FRAMES)
         self._connected = threading.Event()
         self._closed = threading.Event()
@@ -169,9 +175,10 @@ class _Link:
             Path(name).unlink(missing_ok=True)
 
     def _read(self) -> None:
-        """Queue the follower's messages, or their decoding errors.
+        """Queue each message from the user's machine, or the error if it cannot be decoded.
 
-        `Stop` sends SIGTERM to the main thread.
+        Empty lines are keepalives. `Stop` is not queued: it interrupts the run by a SIGTERM to the main
+        thread.
         """
         # Open the FIFO for writing too, or it would reach EOF when the first exec ends.
         with open(os.open(TO_WORKER, os.O_RDWR), "rb") as lines:  # noqa: PTH123  a descriptor
@@ -215,11 +222,14 @@ class _RemoteOutput:
         self.digest = ""
 
     def check(self, name: str, *, force: bool) -> None:
-        """Do nothing, because the follower has already checked its output file."""
+        """Do nothing: the output file is on the user's machine, and was checked there."""
 
     @contextlib.contextmanager
     def opened(self, name: str, run: str, *, force: bool) -> Iterator[Writer]:
-        """Yield a writer to the follower. `digest` is only set if the file is written completely."""
+        """Yield a writer that sends the data to the user's machine, which opens the real file.
+
+        So the arguments are not needed here. `digest` is set only if the block ends without an error.
+        """
         del name, run, force
         yield self
         self.digest = self._digest.hexdigest()

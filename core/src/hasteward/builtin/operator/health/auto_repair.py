@@ -63,8 +63,8 @@ class Observation:
     ) -> Observation:
         """Summarise a triage, and work out whether a repair would treat members or refuse.
 
-        `holder` is the holder of the cluster's Lease, "" if it is free. `unfinished` is whether the cluster
-        has a journal (`hasteward.kit.repair.journal`).
+        `holder` is the holder of the cluster's Lease, "" if it is free. `unfinished` is whether an earlier
+        repair has left its journal, and so has steps to finish.
         """
         report = _as_report(triage)
         decision = decide(report, RepairRequest())
@@ -84,16 +84,19 @@ class Observation:
         observation = cls(time, healthy, unhealthy, busy=busy, unfinished=unfinished, health=health)
         if not isinstance(decision, GateRefusal):
             return replace(observation, treated=tuple(target.member for target in decision.targets))
+        # the refusal may only be for lack of evidence, which a repair can get from stopped members
         if members := _members_to_read(report, unhealthy):
             return replace(observation, treated=members)
         return replace(observation, refusal=decision.message)
 
 
 def _members_to_read(report: TriageReport, unhealthy: Mapping[str, Remediation]) -> tuple[str, ...]:
-    """Return the members whose data a repair would read to find the authority; none if that cannot help.
+    """Return the unhealthy members whose files a repair would read to learn who has the latest data.
 
-    The operator's triage starts no helper pods, so it cannot read a server that is down. A repair can.
+    The operator's triage starts no helper pods, so it cannot read a server that is down. A repair can, so it
+    is worth starting although the triage could not decide. The result is empty if reading cannot help.
     """
+    # `illegible`: the files were read, and settle nothing. `unrepaired`: the engine refuses every repair.
     if report.authority is not Authority.UNDETERMINABLE or report.illegible or report.unrepaired:
         return ()
     readable = [
@@ -101,13 +104,17 @@ def _members_to_read(report: TriageReport, unhealthy: Mapping[str, Remediation])
         for assessment in report.assessments
         if assessment.member in unhealthy and _is_worth_reading(assessment)
     ]
+    # there is something to learn only if a member has no definite remediation yet
     if not any(assessment.remediation in _PRELIMINARY for assessment in readable):
         return ()
     return tuple(assessment.member for assessment in readable)
 
 
 def _is_worth_reading(member: Assessment) -> bool:
-    """Whether a repair may learn more about an unhealthy member by reading its data."""
+    """Whether a repair may learn more about an unhealthy member by reading its data.
+
+    Not if the engine has given up on the member, or waits for a member that is not down.
+    """
     match member.remediation:
         case Remediation.NONE:
             # if the engine gives a reason, it knows that nothing can be done
@@ -155,9 +162,10 @@ class TriageHistory:
 def _extend_streak(
     streak: UnhealthyStreak | None, time: datetime, remediation: Remediation
 ) -> UnhealthyStreak:
-    """Count another triage in which a member is unhealthy.
+    """Count another triage, at `time`, in which a member is unhealthy. `streak` is None for the first.
 
-    The count restarts if one definite remediation replaces another. NONE and WAIT are not definite.
+    An automatic repair needs several triages that agree. So the count restarts if one definite remediation
+    replaces another. NONE and WAIT are not definite.
     """
     if streak is None:
         return UnhealthyStreak(since=time, triages=1, remediation=remediation)
@@ -204,7 +212,12 @@ def decide_repair(
 
 
 def _objection(history: TriageHistory) -> str:
-    """Return the reason not to repair the cluster now; "" if there is none."""
+    """Return the reason not to repair the cluster automatically now; "" if there is none.
+
+    Nobody may be working on the cluster. An unfinished repair then continues at once. Otherwise the members
+    that a repair would treat must have been unhealthy for some time, and for longer while another member
+    recovers, as in a rolling update.
+    """
     last = history.last
     if last.busy:
         return last.busy
@@ -254,6 +267,7 @@ def _backoff_end(unhealthy_since: datetime, repairs: Sequence[Outcome]) -> datet
     """Return when the next repair is allowed; None if there is no delay.
 
     The delay grows with each consecutive repair that failed, or after which the cluster did not stay healthy.
+    `repairs` are the cluster's earlier repairs, the oldest first.
     """
     failures = 0
     healthy_until = unhealthy_since
@@ -268,7 +282,10 @@ def _backoff_end(unhealthy_since: datetime, repairs: Sequence[Outcome]) -> datet
 
 
 def _as_report(triage: TriageData) -> TriageReport:
-    """Convert the data back to a report, as far as the gates of a repair use it."""
+    """Convert a triage's output back to a report, so that a repair's safety checks can be tried on it.
+
+    Fields that these checks do not use are left empty.
+    """
     return TriageReport(
         cluster=ClusterRef(triage.cluster.engine, triage.cluster.namespace, triage.cluster.name),
         authority=Authority(triage.authority),

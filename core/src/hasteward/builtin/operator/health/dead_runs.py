@@ -49,13 +49,15 @@ class LastAttempt:
 def next_attempt(repair: OpenRepair, last: LastAttempt | None, now: datetime) -> Purpose | None:
     """Decide whether to resume an interrupted repair or to unpause its cluster; None means wait.
 
-    A repair is resumed at once, unless a run holds the Lease or the journal is held. After a failed
-    resumption the cluster is unpaused, and the next resumption waits for a backoff. An attempt that gave way
-    to another run is repeated after a minute.
+    Nothing is done while a run holds the Lease (`holder`), or a fence must stay until a person decides
+    (`held`). Otherwise the repair is resumed at once. If that fails, the cluster is unpaused, and the next
+    resumption waits for a backoff. An attempt that gave way to another run is repeated after a minute. `last`
+    is the operator's last repair of the cluster.
     """
     if repair.holder or repair.journal.held:
         return None
     created = repair.journal.created
+    # nothing has been tried yet about this interruption
     if last is None or last.task.purpose is None or (created and created > last.outcome.ended):
         return Purpose.RESUME
     waited = now - last.outcome.ended
@@ -97,9 +99,11 @@ class DeadRunWatch:
         self._to_read[cluster] = None
 
     def changed(self, before: ManagedCluster | None, managed: ManagedCluster, now: datetime) -> None:
-        """Schedule a read of a cluster's journal if the change may point to a run, or allows repairs.
+        """After a cluster's object has changed, schedule a look for an interrupted repair if there may be
+        one.
 
-        `before` is None if the cluster is new.
+        A cluster that shows traces of a run, such as disabled failover, is polled. It is read once if it is
+        new (`before` is None) or has a new policy, and may be repaired; or if somebody else made the change.
         """
         cluster = managed.found.cluster
         if has_traces(managed.found):
@@ -122,6 +126,7 @@ class DeadRunWatch:
         Call this in the order in which the repairs have ended.
         """
         last = self._attempts.get(cluster)
+        # `rounds` counts the unpauses since the last successful repair, and lengthens the backoff
         rounds = last.rounds if last else 0
         if task.purpose is Purpose.UNPAUSE:
             rounds += 1
@@ -133,7 +138,11 @@ class DeadRunWatch:
     def repairs(
         self, managed: Mapping[ClusterRef, ManagedCluster], queue: Queue, now: datetime
     ) -> list[Task]:
-        """Read the clusters whose turn it is, publish what was left, and return the repairs to start."""
+        """Look for interrupted repairs, and return the tasks that resume them or unpause their clusters.
+
+        Only clusters that are due for a poll or marked by `read_soon` are read. What dead runs have left
+        there is published, even if the policy allows no repair.
+        """
         clusters = [*self._polls.expired(now), *list(self._to_read)[:_READS_PER_STEP]]
         tasks = []
         for cluster in dict.fromkeys(clusters):
@@ -148,9 +157,10 @@ class DeadRunWatch:
         return tasks
 
     def _check_cluster(self, managed: ManagedCluster, now: datetime) -> OpenRepair | None:
-        """Read and publish what dead runs have left on a cluster, and keep polling while there are traces.
+        """Publish what killed runs have left on a cluster: an unfinished repair, or scratch clusters.
 
-        Return the open repair; None if there is none, or if reading has failed.
+        Another check is scheduled as long as there are signs of a run. Return the unfinished repair; None if
+        there is none, or if reading has failed.
         """
         cluster = managed.found.cluster
         try:
@@ -172,7 +182,7 @@ class DeadRunWatch:
         """Announce and return the task that resumes an interrupted repair, or unpauses its cluster."""
         cluster = managed.found.cluster
         last = self._attempts.get(cluster)
-        # A later minute gives the task a name of its own. It starts at once all the same.
+        # Tasks are named by the minute they are due, so this must differ from the last. It starts at once.
         due = max(now, last.task.due + _MINUTE) if last else now
         task = replace(repair_task(cluster, managed.policy, due), purpose=purpose)
         reason = f"the repair of run {repair.journal.run} was interrupted"

@@ -24,9 +24,10 @@ class FinishedTriage:
 
 
 class TriagePool:
-    """A pool of `size` daemon threads. They call `notify` after each triage."""
+    """A pool of daemon threads that run triages."""
 
     def __init__(self, world: World, size: int, notify: Callable[[], None]) -> None:
+        """Start `size` threads. They call `notify` after each triage, to wake the operator's main loop."""
         self._world = world
         self._notify = notify
         self._waiting: queue.SimpleQueue[ClusterRequest | None] = queue.SimpleQueue()

@@ -68,6 +68,7 @@ class TriageSchedule:
         self.dead_runs.repair_ended(cluster, task, outcome)
         if task.purpose is not Purpose.UNPAUSE:
             self._repairs[cluster] = [*self._repairs.get(cluster, ()), outcome][-_MAX_REPAIRS:]
+        # a published outcome is an old one, which a new leader only reads back
         if cluster in self._timers and not outcome.published:
             self._timers.set(cluster, outcome.ended)
 
@@ -115,17 +116,18 @@ class TriageSchedule:
     ) -> Task | None:
         """Add a triage to the cluster's history, and announce and return a repair if it is time for one.
 
-        An interrupted repair is left to `dead_runs`, unless it has only postponed steps or holds a fence.
         `scheduled` is the next regular triage; an unhealthy cluster is triaged sooner.
         """
         cluster = managed.found.cluster
         policy = managed.policy
         journal = journal_summary(self._api, cluster)
+        # A journal means an unfinished repair. `dead_runs` resumes it, unless it has only postponed steps, or
+        # is `held`: a fence must stay until a person decides.
         if journal and not (journal.only_postponed or journal.held):
             self.dead_runs.read_soon(cluster)
             self._histories.pop(cluster, None)
             return None
-        # Behind a held fence, only a cluster that is down is repaired: a start captures what it overwrites.
+        # If held, only a cluster without a primary is repaired: starting it first saves what it overwrites.
         if journal and journal.held and data.primaries:
             self._announcer.not_repairing(managed, f"this needs your decision: {journal.held}")
             return None
@@ -138,6 +140,7 @@ class TriageSchedule:
         decision = decide_repair(history, self._repairs.get(cluster, ()), now=now, scheduled=scheduled)
         self._timers.set(cluster, decision.next_triage)
         task = repair_task(cluster, policy, now)
+        # `history.since` is None while the cluster is healthy
         if history.since and is_repair_queued(cluster, queue):
             return None
         if not decision.repair:

@@ -59,7 +59,11 @@ FOREIGN = ObjectObstacle("Foreign", "another operator carries it out")
 def authorize(
     spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known: KnownClusters
 ) -> AuthorizedTarget | ObjectObstacle:
-    """Return the cluster and repository that an object of `namespace` may use, or why it must wait."""
+    """Return the cluster and repository that a DatabaseBackup or DatabaseRestore may use, or why it waits.
+
+    `namespace` is the object's own. The run has privileges in all namespaces, so this check keeps tenants
+    apart. A native backup and an undo need no repository.
+    """
     cluster = _find_cluster(spec, namespace, known)
     if isinstance(cluster, ObjectObstacle):
         return cluster
@@ -84,6 +88,7 @@ def _authorize_restore(
     """
     namespace = cluster.namespace
     source = _source_cluster(spec, cluster)
+    # a target without a policy is restored by the operator that manages the source
     if source in known.foreign and not known.policy(cluster):
         return FOREIGN
     if source is None or (source.namespace != namespace and not _has_consented(source, namespace, known)):
@@ -141,9 +146,9 @@ def _has_consented(source: ClusterRef, namespace: str, known: KnownClusters) -> 
 def _choose_repository(
     cluster: ClusterRef, wanted: str | None, allowed: tuple[str, ...]
 ) -> AuthorizedTarget | ObjectObstacle:
-    """Choose the `wanted` repository, by default the first allowed.
+    """Return the cluster with the `wanted` repository, by default the first that its policy has `allowed`.
 
-    Return an obstacle if it is not allowed.
+    Return an obstacle if the policy allows no repository, or not that one.
     """
     if not allowed:
         text = (

@@ -59,7 +59,10 @@ class ObjectState:
 
 
 def is_finished(body: Json) -> bool:
-    """Whether an object has ended for good. If it failed before its run started, an edit revives it."""
+    """Whether a DatabaseBackup or DatabaseRestore has ended for good.
+
+    An object that failed before its run started is tried again once its spec is edited.
+    """
     status = body.get("status") or {}
     return status.get("phase") in _FINAL_PHASES and bool(status.get("startTime") or not _is_edited(body))
 
@@ -123,6 +126,7 @@ def _backup_state(task: Task, repository: Json) -> ObjectState:
     """
     if not task.repository:
         return _queued_state(replace(task, kind=TaskKind.NATIVE), {})
+    # the status has a snapshot count if the repository was ever opened
     if repository.get("ready") or "snapshotCount" in repository:
         return _queued_state(task, {})
     # right after an installation, the repository is still being created
@@ -133,7 +137,11 @@ def _backup_state(task: Task, repository: Json) -> ObjectState:
 
 
 def _restore_state(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> ObjectState:
-    """Return the next state of a DatabaseRestore: make a plan, await confirmation, or queue `run`."""
+    """Return the next state of a DatabaseRestore: make a plan, await confirmation, or queue `run`.
+
+    `run` is the task of the real restore, and `tasks` were started for this object. A dry run makes the plan
+    and its token, which the user confirms by copying it into ``spec.confirm``.
+    """
     planned = _stored_plan_fields(body)
     shown_token = planned.get("token")
     # The edit that sets `confirm` needs no new plan: if it has changed more, the run refuses the token.
@@ -170,6 +178,7 @@ def _pin_to_plan(run: Task, spec: DatabaseRestoreSpec, planned: Json) -> Task:
     values = {**run.values, "confirm": planned["token"]}
     if spec.snapshot in {"", "latest", "latest-verified"} and not spec.recovers:
         values["snapshot"] = planned.get("snapshot")
+    # with the full ids of the same snapshot and its manifest, the run need not list the repository
     ids = _full_ids(planned["plan"])
     if ids and ids["snapshot"].startswith(str(values.get("snapshot"))):
         values |= ids
@@ -177,6 +186,7 @@ def _pin_to_plan(run: Task, spec: DatabaseRestoreSpec, planned: Json) -> Task:
 
 
 def _queued_state(task: Task, fields: Json) -> ObjectState:
+    """Return the state Pending, which has the reconciler queue `task` and write `fields` to the status."""
     return ObjectState(
         Phase.PENDING, "Queued", f"the {task.kind} waits in the operator's queue", fields, task
     )
@@ -227,6 +237,7 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     if code in SAVED_WITH_GAP or code == OBJECTS_SKIPPED:
         return _succeeded_state(outcome, fields, message, partial_code=code)
     why = _failure_message(task, outcome)
+    # A restore writes ``status.run`` just before it changes live data.
     run = (body.get("status") or {}).get("run")
     if run and code != OBJECT_FAILED:
         why += (
@@ -282,10 +293,11 @@ def _failure_message(task: Task, outcome: Outcome) -> str:
 
 
 def _hints(outcome: Outcome) -> Iterator[str]:
-    """Yield the hints of a failed run that help the user of an object, who cannot pass flags.
+    """Yield a failed run's hints for the status of a DatabaseBackup or DatabaseRestore, which has no flags.
 
-    A suggested restore command is rewritten as a DatabaseRestore where possible. Hints of recoveries, and of
-    refusals other than our own gates, are kept. All other hints are about flags, and are dropped.
+    A suggested restore command is rewritten as a DatabaseRestore where possible. The hints of point-in-time
+    recoveries are kept, and those of refusals other than our own safety checks (``gate.*``). All other hints
+    are about flags, and are dropped.
     """
     is_veto = outcome.status is ExitCode.REFUSED and not outcome.error.startswith("gate.")
     is_recovery_error = outcome.error.startswith("recovery.")

@@ -38,13 +38,13 @@ class _Completion(NamedTuple):
 class ObjectReconciler:
     """Reconciles the DatabaseBackups and DatabaseRestores of `namespace`, "" for all.
 
-    For each kind and cluster, the last `history` finished objects are kept. `api` may use a cache. `review`
-    is cheap: it only considers objects that were marked.
+    `review` is cheap: it only considers objects that were marked.
     """
 
     def __init__(
         self, api: Kubernetes, runner: Runner, announcer: Announcer, *, namespace: str = "", history: int = 10
     ) -> None:
+        """Keep the last `history` finished objects of each kind and cluster. `api` may use a cache."""
         self._api = api
         self._runner = runner
         self._announcer = announcer
@@ -71,7 +71,11 @@ class ObjectReconciler:
         self._marked |= self._unfinished
 
     def seen(self, tasks: Tasks) -> None:
-        """Record started or ended tasks, and mark their objects for review. Scheduled tasks are ignored."""
+        """Record the tasks of DatabaseBackups and DatabaseRestores, and mark these objects for review.
+
+        A task's `owner` is its object, as ``NAME/UID``; scheduled tasks have none. The outcome None means
+        running, and never replaces a known outcome.
+        """
         for task, outcome in tasks.items():
             if task.owner and task.cluster:
                 resource = RESTORES if task.kind in {TaskKind.PLAN, TaskKind.RESTORE} else BACKUPS
@@ -125,7 +129,8 @@ class ObjectReconciler:
     ) -> Task | None:
         """Clean up after one object and update its status. Return the task to queue for it, if any.
 
-        `body` is None if the object was deleted. An object of another operator keeps its status.
+        `body` is None if the object was deleted. `decide` is `phases.state_of`, which returns the object's
+        next state. An object of another operator keeps its status.
         """
         self._unfinished.discard(key)
         self._finished[key.namespace].pop(key, None)
@@ -139,6 +144,7 @@ class ObjectReconciler:
         state = decide(key.resource, body, tasks)
         if state.reason == FOREIGN.reason:
             return None
+        # ``status.run`` is written by the restore itself, and must stay
         before = {name: value for name, value in (body.get("status") or {}).items() if name != "run"}
         status = phases.status_of(key.resource, body, state, now)
         if status != before:
@@ -181,6 +187,7 @@ class ObjectReconciler:
             self._write_later(old, "delete", partial(self._delete, old))
 
     def _write_later(self, key: ObjectKey, purpose: str, act: partial[None]) -> None:
+        """Queue the API write `act`, in place of any waiting write with the same object and `purpose`."""
         self._announcer.write_later(f"object {purpose}", _title(key), act)
 
     def _delete(self, key: ObjectKey) -> None:
