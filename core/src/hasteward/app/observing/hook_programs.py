@@ -49,7 +49,10 @@ def environment(
 
 @dataclass(frozen=True, slots=True)
 class HookPrograms(ObserverSpec):
-    """An observer that runs the hook programs of a run, or of one `job`. `detail` receives their output."""
+    """An observer that runs the hook programs of a run, or of one `job`.
+
+    They run only for the commands in `verbs`, each for at most `seconds`. `detail` logs their output.
+    """
 
     whole_runs_only = True
     programs: Mapping[HookStage, tuple[str, ...]]
@@ -61,9 +64,7 @@ class HookPrograms(ObserverSpec):
 
     @property
     def patience(self) -> float:
-        """The observer's time limit: enough for both programs at the end of a run, and for the report of
-        their timeouts.
-        """
+        """The seconds to wait for this observer: enough for the error and the post hook to time out."""
         return 2 * self.seconds + 5
 
     @hookimpl
@@ -83,7 +84,8 @@ class HookPrograms(ObserverSpec):
         problems = []
         if outcome.status != ExitCode.OK:
             problems.append(self._run(HookStage.ERROR, run, outcome))
-        # a cleanup could remove what the run that holds the lock needs; that run calls `post` itself
+        # If another run has locked the jobs, skip `post`: it could unmount what that run still uses.
+        # That run calls `post` itself when it ends.
         is_locked_out = (run.verb, outcome.status, outcome.error) == ("run", ExitCode.REFUSED, "lock.held")
         if not is_locked_out:
             problems.append(self._run(HookStage.POST, run, outcome))
@@ -114,9 +116,10 @@ def run_hook(
     stdin: bytes = b"",
     chatty: bool = False,
 ) -> str:
-    """Run a hook program, and pass the last lines of its output to `detail`.
+    """Run a hook program. Return "" if it succeeded, otherwise the reason with the end of its output.
 
-    Returns "" if the program succeeded, otherwise the reason with the end of its output.
+    `name` is what messages call the program, and `detail` logs the last lines of its output. The program is
+    killed after `seconds`, and also if it prints too much, unless it is declared `chatty`.
     """
     try:
         done = run_program(argv, variables, seconds=seconds, stdin=stdin, with_stderr=True, chatty=chatty)

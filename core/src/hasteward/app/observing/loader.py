@@ -1,4 +1,4 @@
-"""Find the observers of a run, in the same way whichever front has started it."""
+"""Find the observers of a run, in the same way for the command line and for every other caller."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ def observers_of(
 ) -> Iterator[Observer]:
     """Yield the plugins that observe runs, then the observers that plugins create from their options.
 
-    A third-party plugin that crashes here is replaced by an observer that vetoes the run. Raises
-    InvalidInput.
+    A third-party plugin that crashes here is replaced by an observer that vetoes the run. `run.part_of` is
+    set for an inner run, such as one job of ``hasteward run``. Raises InvalidInput for invalid options.
     """
     if not run.part_of:
         refuse_disabled_options(world, plugins)
@@ -50,7 +50,11 @@ def observers_of(
 def _observer_options(
     plugin: Plugin, run: RunInfo, world: World, recorder: Recorder, engine_options: Mapping[str, Value]
 ) -> dict[str, Value]:
-    """Return the plugin's options that apply to this command, and hide the secrets of all its options."""
+    """Return the options from which a plugin creates its observers: those that apply to this command.
+
+    For an engine, the run's own `engine_options` take precedence. The secrets in all of the plugin's options
+    are registered with the `recorder`, which masks them in the output.
+    """
     options = {}
     for option in options_of(plugin, world):
         for secret in option.secrets:
@@ -65,17 +69,17 @@ def _observer_options(
 def _observing_plugins(
     run: RunInfo, world: World, plugins: Plugins, recorder: Recorder
 ) -> Iterator[Observer]:
-    """Load the observing plugins again, so that overlapping runs do not share the state of an observer.
+    """Yield the plugins that observe runs, loaded anew so that overlapping runs share no state.
 
-    A broken third-party plugin might have protected data, so it vetoes commands that delete. Other commands
-    only get a warning, because a backup or a restore cannot wait for the fix. The guards of built-in plugins
-    are known, and call `Plugins.require`.
+    A third-party plugin that cannot be loaded might have protected data, so a stand-in vetoes commands that
+    delete. Other commands only get a warning, because a backup or a restore cannot wait for the fix. A broken
+    built-in plugin needs no stand-in: the code that relies on it calls `Plugins.require`.
     """
     entries = [entry for entry in world.entry_points() if entry.group == PLUGIN_GROUP]
     reloaded = load(entries)
     installed_origins = {entry.value for entry in entries}
     command = plugins.command(run.verb)
-    # only `plugins` knows of options whose names are taken
+    # `plugins.broken` adds the plugins that were rejected because an option's name is already taken
     for broken in dict.fromkeys((*reloaded.broken, *plugins.broken)):
         if broken.is_engine:
             continue
@@ -105,7 +109,10 @@ class _BrokenPluginVeto(ObserverSpec):
 
 
 def check_own_observers(world: World, plugins: Plugins) -> None:
-    """Raise InvalidInput now if the options of a built-in observer would stop every later run."""
+    """Create the built-in observers once and discard them, only to validate their options.
+
+    A service thus raises InvalidInput at its start, instead of failing in every later run.
+    """
     refuse_disabled_options(world, plugins)
     for plugin in built_in().loaded:
         if options := {option.setting.name: option.value for option in options_of(plugin, world)}:
@@ -113,7 +120,10 @@ def check_own_observers(world: World, plugins: Plugins) -> None:
 
 
 def refuse_disabled_options(world: World, plugins: Plugins) -> None:
-    """Raise InvalidInput if an option of one of our plugins is set, but that plugin is switched off."""
+    """Raise InvalidInput if the user has set an option of a built-in plugin that is switched off.
+
+    Otherwise the option, such as a hook program, would be ignored silently.
+    """
     for plugin in plugins.dormant().loaded:
         for option in options_of(plugin, world):
             if option.origin is not Origin.DEFAULT and option.value:
@@ -121,7 +131,11 @@ def refuse_disabled_options(world: World, plugins: Plugins) -> None:
 
 
 def options_of(plugin: Plugin, world: World) -> tuple[Resolved, ...]:
-    """Resolve a plugin's options: from this process's command, else from the environment and the file."""
+    """Return the values of a plugin's options.
+
+    Values that the running command has already resolved, such as its flags, are reused. The other options are
+    read from the environment and the configuration file.
+    """
     command_values = world.settings.all() if world.settings else ()
     file = world.settings.file if world.settings else ConfigFile()
     if plugin.is_engine:

@@ -40,13 +40,14 @@ class Message:
 
 
 def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
-    """Build the alarm for one reason why `subject`, a cluster or a name, needs attention.
+    """Build the paragraph of a notification that says why `subject`, a cluster or a name, needs attention.
 
-    The key of the returned part ends with the reason's `item`.
+    It has a title, the cause, hints, the time of the last success, and one command to run next.
     """
+    # To the recipient, a gap in a backup and a failed native backup are both problems of the "backup".
     about = "backup" if reason.about in {GAP, "native"} else reason.about
     title = titled(subject, reason.summary)
-    # a message suggests only one command; the output of that command suggests the others
+    # Hints that contain a command are dropped, because a message suggests only one command.
     hints = (line for line in reason.hint.splitlines() if not re.search(r"(^|: )hasteward \w", line))
     text = [title, f"Cause: {reason.text}", *(f"hint: {line}" for line in hints)]
     if reason.repository not in {"", subject}:
@@ -55,14 +56,18 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
         text.append(f"Last good {about}: {reason.last_good.astimezone(UTC):%Y-%m-%d %H:%M} UTC")
     elif about == "backup":
         text.append(f"Last good backup: {'none' if reason.code == 'backup.missing' else 'unknown'}")
+    text.append(_NEXT + reason.next)
+    # The key identifies this problem across runs. For a gap, `item` is the gap's id. It must come last,
+    # because the operator recognizes an accepted gap by the end of the key.
     key = f"{subject} {reason.about} {reason.repository} {reason.item}"
-    return RunPart(key, title, reason.code, (*text, _NEXT + reason.next), titled(subject, about))
+    return RunPart(key=key, title=title, error=reason.code, text=tuple(text), topic=titled(subject, about))
 
 
 def notice_part(subject: ClusterRef | str, code: str, summary: str, text: str, command: str) -> RunPart:
     """Build a notice, which is sent once and is not an alarm. `summary` is a few words for the title."""
     title = titled(subject, summary)
-    key = f"{subject} {code} {zlib.crc32(text.encode(errors='replace'))}"  # secrets are not hidden in keys
+    # The key has only a checksum of the text: the text may hold a secret, and keys are not masked.
+    key = f"{subject} {code} {zlib.crc32(text.encode(errors='replace'))}"
     return RunPart(key, title, code, (title, text, _NEXT + command), kind="notice")
 
 
@@ -81,9 +86,10 @@ class NotificationState:
     times: Mapping[str, datetime] = field(default_factory=dict)
 
     def after(self, parts: Sequence[RunPart]) -> NotificationState:
-        """Return the state after a run with these parts, with every change queued for the next message.
+        """Return the state after a run with these parts, with every change queued in `untold` for sending.
 
-        A failure with the same error code as last reported is not a change.
+        A part has changed if its error code differs from the code last reported, which is in `told`. So a new
+        failure and a recovery are sent, but the same failure is not sent again.
         """
         seen, dropped = self._reconcile(parts)
         # the end of a notice is not reported, and does not cancel a notice that is still queued
@@ -100,7 +106,9 @@ class NotificationState:
     def _reconcile(self, parts: Sequence[RunPart]) -> tuple[dict[str, RunPart], set[str]]:
         """Compare a run's parts with the open problems. Return the updated parts, and the keys to forget.
 
-        An open problem is resolved if the run has checked its scope and has not found it again.
+        Each open problem (`found`) has a `scope`, such as a series of backups, and a part `covers` the scopes
+        that the run has fully checked. A problem in a checked scope that was not found again is resolved. An
+        "explained" part is forgotten, because other parts describe its failure.
         """
         seen: dict[str, RunPart] = {}
         checked_scopes: set[str] = set()
@@ -122,11 +130,11 @@ class NotificationState:
         return seen, dropped
 
     def _merge_with_open(self, part: RunPart) -> RunPart:
-        """Merge a part with the open problem of the same key, if there is one.
+        """Merge a new part with the open problem of the same key, and decide which check will resolve it.
 
-        A resolved problem keeps its earlier text. A problem that a manual run finds again stays assigned to
-        its job. If the host's status reports the same alarm, the job resolves the alarm; without a job, the
-        status does.
+        A job, a manual run and the host's status check can all find the same problem. The result's `job`
+        names the check that will look again: a job if any has found it, otherwise the status check. A problem
+        that is now resolved keeps its earlier text, so that the message can say what is over.
         """
         before = self.found.get(part.key)
         if before is None:
@@ -143,9 +151,10 @@ class NotificationState:
     def alarms(self, parts: Sequence[RunPart], standing: Collection[str], now: datetime) -> list[RunPart]:
         """Return the open alarms of this run's `parts`, and the earlier alarms that still apply.
 
-        The alarm of a job applies while the job is in `standing`. A manual command may never be repeated, so
-        its alarm applies only for a week, and only to runs with the same topic. That rule is also used for
-        the alarms of jobs if `standing` is empty, as it is during a manual command.
+        `standing` names the jobs that are still scheduled, and a job's alarm applies while it is among them.
+        A manual command may never be repeated, so its alarm applies only for a week, and only to runs with
+        the same topic, such as "shop: backup". During a manual command `standing` is empty, and that second
+        rule is used for all alarms.
         """
         keys = {part.key for part in parts}
         topics = {part.topic for part in parts}
@@ -194,11 +203,12 @@ class NotificationState:
     def message(self, origin: str, parts: Sequence[RunPart], closing: Sequence[str] = ()) -> Message:
         """Compose the message about the queued changes, and about the alarms in `parts` that are still open.
 
-        `origin` ends the title, and the lines of `closing` end the body.
+        The title shows the most important news: new alarms, else reminders, else recoveries, else the rest.
+        It ends with `origin`, the sender's name. The lines of `closing` end the body.
         """
         new = [part for part in self.untold if part.is_alarm and part.error != self.told.get(part.key)]
         alarms = _unique_by_key(part for part in (*new, *self.untold, *parts) if part.is_alarm)
-        still_open = alarms[len(new) :]
+        still_open = alarms[len(new) :]  # the new alarms come first
         reminders = [part for part in still_open if part in self.untold]
         notices = [part for part in self.untold if part.kind == "notice"]
         accepted = [part for part in self.untold if part.kind == "accepted"]
@@ -207,6 +217,7 @@ class NotificationState:
             # repeating known alarms would turn a mere notice into an alarm
             still_open = []
 
+        # A topic is not announced as well again while it has another alarm.
         failing = {part.topic or part.title for part in alarms}
         good_news = _topic_titles(accepted, failing, "gap accepted") or _topic_titles(
             resolved, failing, "well again"
@@ -237,8 +248,9 @@ class NotificationState:
 def checked_urls(items: Iterable[str], place: str) -> list[str]:
     """Return the notification URLs in `items`, rejoining a URL that was split at a comma.
 
-    A variable is split at commas, but commas also separate the recipients within a URL. Raises InvalidInput
-    only if no item is a URL: a mistyped URL must not silence the others, so it fails later, in `send`.
+    An environment variable is split at commas, but commas also separate the recipients within a URL. If no
+    item is a URL, raise InvalidInput, which names the setting `place`. A single mistyped URL must not silence
+    the others, so it only fails later, in `send`.
     """
     urls: list[str] = []
     for item in map(str.strip, items):
@@ -262,13 +274,20 @@ def scheme(url: str) -> str:
 
 
 def require_sender(plugins: Plugins, what: str) -> None:
-    """Raise InvalidInput if every plugin that sends messages is switched off."""
+    """Raise InvalidInput if every plugin that sends messages is switched off.
+
+    The error names the built-in sender, "mail", and `what`, the setting that needs it.
+    """
     if not any("send" in plugin.hooks for plugin in plugins.loaded):
         plugins.require_switched_on("mail", what)
 
 
 def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
-    """Hand the message to the plugin that takes the URL. Raises RunFailed, InvalidInput."""
+    """Offer the message to each plugin, the last loaded first, until one handles this kind of URL.
+
+    Raises RunFailed if sending fails or no plugin handles the URL, and InvalidInput if the built-in sender
+    "mail" is needed but switched off or broken.
+    """
     if not scheme(url):
         raise RunFailed(NO_URL, code="notify.url")
     for plugin in reversed(plugins.loaded):
@@ -295,7 +314,10 @@ def _successful(parts: Iterable[RunPart]) -> list[RunPart]:
 
 
 def _topic_titles(parts: Sequence[RunPart], excluded: Collection[str], state: str) -> list[str]:
-    """Return a title ``TOPIC STATE`` for each distinct topic of `parts` that is not `excluded`."""
+    """Return a title for each distinct topic of `parts` that is not `excluded`.
+
+    The topic "shop: backup" and the `state` "well again" give "shop: backup well again".
+    """
     topics = dict.fromkeys(part.topic or part.title for part in parts)
     return [f"{topic} {state}" for topic in topics if topic not in excluded]
 

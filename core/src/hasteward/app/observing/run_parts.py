@@ -43,15 +43,19 @@ class Assignment:
         return self.name or self.repository
 
     def completed(self, command: str) -> str:
-        """Add the flags that address this data to a suggested command."""
+        """Add the flags that address this data to a suggested command.
+
+        `advice` does that and returns the line ``next: COMMAND``, so only its label has to be removed.
+        """
         _label, _, full_command = self.advice(command)[0].partition(": ")
         return full_command
 
 
 def failure_job_key(key: str) -> str:
-    """Return the value of `RunPart.job` for the failure of the job `key` itself.
+    """Return the `RunPart.job` of the alarm which says that the job `key` has failed.
 
-    Unlike the job's findings, this alarm applies only while the job's history shows the failure.
+    An alarm stays open while its `job` is in `RunOutcome.standing`. The plain key is there as long as the job
+    is scheduled, but this one only as long as the job's last attempt is a failure.
     """
     return f"{key} failing"
 
@@ -74,7 +78,9 @@ def gaps_of(answer: Envelope) -> tuple[BackupGap, ...]:
 def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     """Return the parts for observers: the outcome of the work itself, then its findings.
 
-    Findings are gaps, damage to the repository, a lack of space and dropped databases.
+    Findings are gaps, damage to the repository, a lack of space and dropped databases. Each is a part of its
+    own, so that it is notified and resolved separately. Its `scope` and `job` say which later check can
+    resolve it.
     """
     job = work.key if work.is_job else ""
     topic = titled(work.subject, answer.command)
@@ -83,6 +89,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     if not answer.success:
         failure = _failure(work, answer)
         facts.insert(0, failure)
+        # "explained" is no alarm. It stays so only if a finding, such as a gap, accounts for the failure.
         outcome = replace(outcome, error=failure.code, text=(topic, failure.cause), kind="explained")
     findings = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
     for reason in attention_reasons(facts, answer.timestamp):
@@ -96,7 +103,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
         elif reason.about == SPACE:
             # never reported as resolved: after a small backup, the lack of a warning proves nothing
             findings.append(_repository_part(work, reason))
-        else:
+        else:  # the failure of the work itself
             part = reason_part(work.subject, reason)
             outcome = replace(part, key=work.key, job=failure_job_key(job) if job else "")
     findings.extend(_dropped_database_notices(work, answer))
@@ -104,11 +111,12 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
 
 
 def _series_scope(work: Assignment) -> str:
-    """Return the `RunPart.scope` that identifies this work's series of backups."""
+    """Return the scope of alarms about this series of backups, which a later backup of it can resolve."""
     return f"{work.cluster} {work.location} {work.selection}"
 
 
 def _dropped_database_notices(work: Assignment, answer: Envelope) -> Iterator[RunPart]:
+    """Yield a one-time notice for each warning that a database was dropped since the last backup."""
     for warning in answer.warnings:
         if warning.code == "backup.dropped":
             notice = notice_part(
@@ -159,6 +167,7 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
     if len(commands) > 1:
         lines = lines[: lines.index(commands[0])]  # the rest explains the other commands
     hint = "\n".join(line.removeprefix("hint: ") for line in lines if line not in commands)
+    # A message shows the command last, so a hint that followed it with "then" has to be reworded.
     hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
     command = commands[0].removeprefix("next: ") if commands else work.again
     return FailedRun(
@@ -175,7 +184,8 @@ def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
         if warning.code == "repository.damaged":
             yield Damaged(work.repository, warning.message, "")
         elif warning.code == FULL:
-            # only the command in the warning says which target of a copy it is
+            # The warning reads "TEXT; ... hasteward prune FLAGS --dry-run". For a copy, only these flags say
+            # which of its targets is full.
             text, _, remedy = warning.message.partition("; ")
             flags = remedy.partition("hasteward prune ")[2].removesuffix("--dry-run").strip()
             repository = f"copy of {work.repository}" if answer.command == "copy" else work.repository

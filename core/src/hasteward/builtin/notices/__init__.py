@@ -64,7 +64,7 @@ def options() -> tuple[OptionSpec, ...]:
 
 
 def setting(name: str) -> Setting:
-    """Return this plugin's option `name` as a setting, for a command that has no observers."""
+    """Return this plugin's option `name` as a setting, so that ``notify test`` can read it too."""
     return next(setting_of(option, plugin="notices") for option in options() if option.name == name)
 
 
@@ -91,7 +91,11 @@ def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mappi
 
 @hookimpl
 def remind(inputs: Inputs, standing: Collection[str], parts: Sequence[RunPart]) -> None:
-    """Send the messages that are due."""
+    """Send reminders and undelivered messages while no job is due.
+
+    `parts` are the problems that the host's status check has just found. `standing` names the jobs whose
+    earlier alarms still count.
+    """
     from hasteward.builtin.notices.observer_setup import send_due
 
     send_due(inputs, standing, parts)

@@ -38,9 +38,11 @@ class Ping(ObserverSpec):
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
-        """Send the ping for success or failure. A refused run is a failure, and so is one with an open gap.
+        """Ping ``URL/fail`` if the run has failed or any alarm is open, otherwise ``URL``.
 
-        A monitor shows only the last ping, so the success of one job must not hide the alarm of another.
+        A monitor shows only the last ping, so the success of one job must not hide the alarm of another. Open
+        alarms are therefore stored between runs. A nearly full repository (`FULL`) does not count, because
+        the data is still protected.
         """
         if run.dry_run:
             return
@@ -52,6 +54,7 @@ class Ping(ObserverSpec):
         self._ping(run, "/fail" if unprotected or outcome.status != ExitCode.OK else "")
 
     def _ping(self, run: RunInfo, suffix: str) -> None:
+        """Request the URL with `suffix` appended, but only for a real ``backup`` or ``run``."""
         if run.verb in _PINGED and not run.dry_run:
             ping(self.url, suffix, self.seconds)
 

@@ -30,7 +30,11 @@ class NewsMemory:
 
 
 def receipt_for(news: NotificationState, now: datetime) -> str:
-    """Return the file suffix that marks a message as sent. It is equal for the same news on the same day."""
+    """Return the suffix of the empty file that marks the queued message as sent.
+
+    On a full disk the state cannot be saved, and every run would send the message again. An empty file can
+    still be created. The suffix depends on the news and the date, so the message is repeated once a day.
+    """
     untold = sorted((part.key, part.error) for part in news.untold)
     return f".sent-{zlib.crc32(ascii((now.date(), untold)).encode())}"
 
@@ -58,7 +62,11 @@ def notification_state(url: str, now: datetime) -> Iterator[NewsMemory]:
 
 
 def _save(file: StateFile, memory: NewsMemory, old_receipts: Iterable[Path]) -> None:
-    """Write the state and remove the old receipts. On a full disk, leave an empty receipt file instead."""
+    """Write the notification state, and remove the receipts that it makes unnecessary.
+
+    If the disk is full, leave a receipt instead: an empty file whose name says which message was sent, so
+    that the next run does not send it again.
+    """
     try:
         file.write(memory.news)
     except DependencyError:
@@ -87,5 +95,6 @@ def _parse_news(stored: dict[str, Any], now: datetime) -> NotificationState:
 
 
 def _parse_part(stored: dict[str, Any]) -> RunPart:
+    """Rebuild a `RunPart` from the state file, in whose JSON its tuples have become lists."""
     fields = stored | {"text": tuple(stored["text"]), "covers": tuple(stored.get("covers", ()))}
     return RunPart(**fields)

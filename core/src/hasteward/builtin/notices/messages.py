@@ -86,6 +86,7 @@ class Messages(ObserverSpec):
                 if not (news.untold or anyway):
                     continue
                 message = news.message(origin(), [*alarms, *anyway], footer)
+                # A receipt shows that an earlier run sent this message, but could not save its state.
                 receipt = receipt_for(news, now)
                 try:
                     if anyway or receipt not in memory.receipts:

@@ -21,7 +21,8 @@ def configured_observers(
 ) -> Iterator[tuple[str, ObserverSpec]]:
     """Yield the name and observer of the configured hook programs, ping, notice and messages.
 
-    A run that a hook program has started gets no observers.
+    A run that a hook program has started gets no observers, so that hooks cannot recurse. `log` receives
+    the output of the hook programs.
     """
     hooks = {name: options.get(f"{name}_hook") for name in ("pre", "post", "error")}
     programs = {name: argv for name, argv in hooks.items() if argv}
@@ -67,7 +68,10 @@ def send_due(inputs: Inputs, standing: Collection[str], parts: Sequence[RunPart]
 
 
 def _message_observer(options: Mapping[str, Any]) -> Messages:
-    """Return the observer for the `notify` URLs. Raises InvalidInput if no message could be sent."""
+    """Return the observer that sends messages to the `notify` URLs.
+
+    Raises InvalidInput if none of them is a URL, or if every plugin that could send is switched off.
+    """
     from hasteward.app.observing.notifications import checked_urls, require_sender
     from hasteward.builtin.notices.messages import Messages
 

@@ -63,13 +63,16 @@ def _failure_reason(logs: list[Any], url: str) -> str:
     for line in logs:
         cause = _CAUSE.search(line.message)
         if cause:
-            reasons.append(cause[cause.lastindex or 0])
+            reasons.append(cause[cause.lastindex or 0])  # the group of whichever alternative has matched
             break
     return _without_tokens(": ".join(reasons), url).replace(' to "***"', "")
 
 
 def probe_mail_server(url: str, seconds: float) -> str:
-    """Return why the mail server does not greet a client, or "" if it does. No login is tried."""
+    """Test the mail server of a ``mailto://`` URL without logging in or sending a mail.
+
+    Return the problem, or "" if the server answers.
+    """
     try:
         import apprise  # late, because it loads all its services
     except ImportError as error:
@@ -84,11 +87,16 @@ def probe_mail_server(url: str, seconds: float) -> str:
 
 
 def _greeting_problem(service: Any, server: str, seconds: float) -> str:
-    """Connect to the mail server, and return why it sends no SMTP greeting, or "" if it does."""
+    """Test whether a mail server is reachable, without sending a mail. Return the problem, or "".
+
+    A working SMTP server greets each new connection with the code 220, so this only connects, reads the
+    greeting and quits. `service` is apprise's object for the URL, and `server` is how messages name the
+    server.
+    """
     try:
         with socket.create_connection((service.smtp_host, service.port), seconds) as connection:
             if service.secure_mode == "ssl":
-                return ""  # it greets only after a handshake
+                return ""  # it would greet only after a TLS handshake, so connecting has to suffice
             greeting = connection.recv(1024)
             with suppress(OSError):
                 connection.sendall(b"QUIT\r\n")
@@ -104,7 +112,7 @@ def _greeting_problem(service: Any, server: str, seconds: float) -> str:
 def _mail_server(service: Any, url: str) -> str:
     """Return the mail server as ``HOST:PORT``, or "" for other services, whose host may be a secret token."""
     host = getattr(service, "smtp_host", "")
-    # with a / or ? in the password, apprise takes a part of the login for the server
+    # With a / or ? in the password, apprise takes a part of the login for the server. Never show that.
     is_misread = re.search(r"://[^/?]*:[^/?]*[/?][^=]*@", url) and "." not in host
     return f"{host}:{service.port}" if host and not is_misread else ""
 

@@ -40,13 +40,17 @@ class DeadRuns:
 
     @classmethod
     def published(cls, cluster: FoundCluster) -> DeadRuns:
-        """Read what the operator has written on the cluster's object."""
+        """Read the leftovers from the annotations that hasteward's operator has put on the cluster.
+
+        This serves roles that may not read journals and Leases. A repair is annotated as ``RUN-ID [why its
+        fence has to stay]``.
+        """
         run, _, held = cluster.annotation(_REPAIR_ANNOTATION).partition(" ")
         return cls(run, held, tuple(cluster.annotation(_SCRATCH_ANNOTATION).split()))
 
     @property
     def annotations(self) -> dict[str, str | None]:
-        """The annotations that `published` reads; None removes one."""
+        """The annotations with which the operator publishes these leftovers; None removes an annotation."""
         repair = f"{self.repair} {self.held}".strip()
         return {_REPAIR_ANNOTATION: repair or None, _SCRATCH_ANNOTATION: " ".join(self.scratch) or None}
 
@@ -63,15 +67,20 @@ class DeadRuns:
 
 
 def has_traces(cluster: FoundCluster) -> bool:
-    """Return whether the cluster's object suggests that a run is working on it, or has died doing so."""
+    """Return whether the cluster's object suggests that a run is working on it, or has died doing so.
+
+    The signs are a paused operator, scratch clusters, or annotated leftovers. The test needs no API call, and
+    shows whether the cluster's journal and Leases are worth reading.
+    """
     return cluster.failover_off or bool(cluster.scratch_clusters) or DeadRuns.published(cluster) != DeadRuns()
 
 
 def leftover_facts(api: Kubernetes, cluster: FoundCluster, flags: str, now: datetime) -> list[Fact]:
     """Return the cluster's interrupted repair and abandoned scratch clusters, from its journal and Leases.
 
-    If these cannot be read, the operator's annotations are used. If failover is off and no operator watches
-    the cluster either, report that the cause is unknown.
+    If these cannot be read, the annotations of hasteward's operator are used. If that does not manage the
+    cluster either, and failover is off, report that an interrupted repair cannot be ruled out. `flags` select
+    the cluster in suggested commands.
     """
     dead_runs = DeadRuns.published(cluster)
     namespace = cluster.cluster.namespace

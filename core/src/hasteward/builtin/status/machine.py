@@ -32,7 +32,11 @@ class LocalMachine:
     """
 
     def __init__(self, inputs: Inputs, *, unasked: Collection[str] = ()) -> None:
-        """Read the configured clusters, and gather the plugins' evidence and the failed native verifies."""
+        """Read the configured clusters, and gather the plugins' evidence and the failed native verifies.
+
+        The plugins named in `unasked` are left out. A configuration error becomes evidence too, so that ``get
+        status`` can still report everything else.
+        """
         self._run = inputs.execution
         self._fleet = repositories_of(inputs, configured_repositories(inputs))
         self._inputs = inputs
@@ -59,6 +63,7 @@ class LocalMachine:
         """Fill `named` with the configured clusters. A cluster with invalid settings becomes evidence."""
         file = inputs.settings.file
         clusters = named_clusters(inputs)
+        # Jobs also work on a cluster at the top of the file, which has no name of its own.
         if "cluster" in file.values and file.tables.get("jobs"):
             clusters[""] = cluster_inputs(Table(file, "clusters"), self._run)
         for name, inputs_or_error in clusters.items():
@@ -72,16 +77,18 @@ class LocalMachine:
             self._run.plugins.require("jobs", "judging the jobs of the configuration file")
 
     def evidence(self, listed: Collection[ClusterRef | str] | None) -> list[Evidence]:
-        """Return the plugins' evidence, and what the repositories hold of the named and `listed` clusters.
+        """Return the plugins' evidence, and what the repositories show about our clusters.
 
-        `listed` are the clusters in Kubernetes, or None without Kubernetes. The problems of a repository
-        itself count only if something here is known to use it. On a host where no plugin has asked for a
-        repository, all repositories count.
+        Our clusters are the configured ones, and those `listed` in Kubernetes (None without Kubernetes). A
+        repository may serve only other machines, so its own problems, such as damage, count only if it has
+        backups of our clusters or a plugin has read it, as for a job. On a database host where no plugin has
+        read any repository, all repositories count.
         """
         now = self._run.clock.now()
         evidence = list(self._evidence)
         ours = {str(cluster) for cluster in listed or ()}
         ours |= {str(request.cluster) for request in self.named.values()}
+        # `via` is set for a cluster outside Kubernetes.
         is_host = listed is None or any(request.via for request in self.named.values())
         all_repositories_count = is_host and not self._used_by_plugins
         for contents in self._repositories():
@@ -95,9 +102,10 @@ class LocalMachine:
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def explain(self, error: HastewardError) -> None:
-        """Reword the error about a missing kubeconfig, if the user has not asked for Kubernetes.
+        """Change the `error` "no kubeconfig" into "no cluster found", if the user has not asked for
+        Kubernetes.
 
-        What such a user lacks is a cluster on this machine.
+        On a plain host, advice about a kubeconfig would mislead.
         """
         if not self._inputs.without_kubernetes:
             return

@@ -103,9 +103,10 @@ def _as_evidence(broken: BrokenData) -> Evidence:
 
 
 def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
-    """Ask all plugins about the promises for the clusters, and merge their answers.
+    """Ask all plugins what is scheduled ("promised") for the clusters and whether it was done.
 
-    Raise InvalidInput if a cluster has a BackupPolicy, but the plugin that would judge it is missing.
+    Raise InvalidInput if a cluster has a BackupPolicy, but the plugin that would judge it is missing: the
+    status would otherwise look fine although nothing was checked.
     """
     for cluster in clusters:
         # A managed cluster that has lost its policy is a broken promise too.
@@ -148,7 +149,11 @@ def timetables(evidence: Sequence[Evidence]) -> Mapping[ClusterRef, ClusterPolic
 
 
 def _timetable(facts: Sequence[Scheduled]) -> ClusterPolicyData:
-    """Summarize a cluster's schedules as a policy without a name: its last successes and its next run."""
+    """Summarize the schedules of a cluster's jobs or crontab: its last successes and its next run.
+
+    The result is a policy without a name, so that ``get status`` shows it in the same columns as a
+    BackupPolicy.
+    """
 
     def last_success(command: str) -> datetime | None:
         return max((fact.last for fact in facts if fact.last and fact.command == command), default=None)

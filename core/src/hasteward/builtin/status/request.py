@@ -91,6 +91,7 @@ class StatusRequest:
             if machine:
                 evidence += machine.evidence([item.subject for item in evidence])
         except HastewardError as error:
+            # A plain host: there is no kubeconfig, and the user has named neither one nor a context.
             has_no_kubernetes = error.code == "kubeconfig.missing" and self.access == Access()
             evidence = []
             if machine and (has_no_kubernetes or named):
@@ -133,6 +134,7 @@ class StatusRequest:
         evidence += promises.evidence
         evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for cluster in clusters]
         for cluster, row in zip(clusters, rows, strict=True):
+            # Looking for the leftovers of dead runs costs API calls, so it needs a suspicion.
             if has_traces(cluster) or (row.state in _SUSPECT_STATES and not self.published):
                 api = run.kubernetes(self.access)
                 facts = leftover_facts(api, cluster, cluster.cluster.flags, run.clock.now())
@@ -213,7 +215,11 @@ class StatusRequest:
 def _interrupted_repairs_of_named(
     run: Execution, rows: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
 ) -> list[Evidence]:
-    """Return the interrupted repairs that have paused named clusters, which may be in another Kubernetes."""
+    """Look for an interrupted repair on each cluster of the configuration whose failover is off.
+
+    A repair pauses the database's operator, and leaves it paused if it dies. `row.table` is the cluster's
+    name in the configuration. Each cluster is read with its own access, as it may be in another Kubernetes.
+    """
     evidence = []
     for row in rows:
         if row.table and row.failover_off:
@@ -262,9 +268,11 @@ def _complete_status(data: StatusData, evidence: Sequence[Evidence]) -> StatusDa
     rows = []
     for row in (*data.clusters, *_rows_known_by_backups(scheduled, data.clusters)):
         cluster = ClusterRef(row.cluster.engine, row.cluster.namespace, row.cluster.name)
+        # `row.table` is the cluster's name in the configuration, if it has one.
         flags = shlex.join(["-c", row.table]) if row.table else cluster.flags
         facts: list[Fact] = [Triaged(row.state, row.reason, flags)]
         if row.table and not row.policy:
+            # `_uncovered_rows` drops this again if a job or a crontab backs the cluster up.
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
         evidence.append(Evidence(cluster, tuple(facts)))
         rows.append(replace(row, policy=row.policy or scheduled.get(cluster)))

@@ -77,7 +77,11 @@ class StatusData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """The exit status. A known problem takes precedence over what could not be read."""
+        """The exit status: UNHEALTHY if any problem is known.
+
+        If the only reasons are things that could not be read, it is PARTIAL, or DEPENDENCY if nothing at all
+        was read.
+        """
         if not self.reasons:
             return ExitCode.OK
         if any(not reason.unread for reason in self.reasons):

@@ -71,6 +71,7 @@ def _uncovered_lines(data: StatusData, paint: Paint) -> Iterable[str]:
 def _unlisted_lines(data: StatusData, paint: Paint) -> Iterable[str]:
     """Yield a line for each engine whose clusters are not listed, and then each distinct hint."""
     for engine in data.unlisted:
+        # Only a failed attempt is a warning. An engine that cannot list clusters was not `asked`.
         mark = paint.warn if engine.asked else paint.dim
         yield f"{mark('not listed')} {engine.engine}: {engine.reason}"
     for hint in dict.fromkeys(engine.next for engine in data.unlisted if engine.next):
@@ -105,13 +106,17 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
 
 
 def _is_only_backed_up(row: ClusterStatusData) -> bool:
-    """Return whether the row is a cluster of this machine that has no triage, such as a directory."""
+    """Return whether the row is data that this machine backs up but does not triage, such as a directory.
+
+    Such a row has no members and no health, so the table shows only whether it is protected by backups.
+    """
     if row.state != TriageState.UNTRIAGED:
         return False
     if row.policy:
-        # The schedule of a job or a crontab appears as a policy without a name.
+        # A BackupPolicy in Kubernetes has a name. The schedule of a job or a crontab has none.
         return not row.policy.name
-    return bool(row.table)
+    name_in_configuration = row.table
+    return bool(name_in_configuration)
 
 
 def _status_cells(row: ClusterStatusData, worst: ReasonData | None, paint: Paint) -> tuple[str, str]:
@@ -119,6 +124,7 @@ def _status_cells(row: ClusterStatusData, worst: ReasonData | None, paint: Paint
 
     A cluster that is only backed up has no health, so its status says whether it is protected.
     """
+    # A health problem is shown further down in the triage's own words, if the triage has given any.
     if worst and (worst.about != HEALTH or not row.reason):
         state = row.state
         if _is_only_backed_up(row):

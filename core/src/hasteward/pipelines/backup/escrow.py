@@ -142,10 +142,11 @@ def plan_steps(
     wanted: bool,
     silent: Collection[str] = (),
 ) -> tuple[Step, ...]:
-    """Return the escrow's steps for the plan of a repair; none unless it is `wanted` and data is overwritten.
+    """Return the steps of a repair's plan for the escrow: the backups made before data is overwritten.
 
-    `silent` members are not dumped, because their servers are known not to answer. Raises Refused if an
-    escrow is required, but the engine cannot dump.
+    There are none with --no-escrow (not `wanted`), or if nothing is overwritten. `silent` members are not
+    dumped, because their servers are known not to answer. Raises Refused if an escrow is required, but the
+    engine cannot dump.
     """
     if not wanted or not any(target.remediation.overwrites for target in targets):
         return ()

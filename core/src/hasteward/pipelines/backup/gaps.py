@@ -86,6 +86,10 @@ class BackupComparison:
         path: str,
         time: datetime,
     ) -> None:
+        """Prepare the comparison for the new backup with these `tags`, `path` and `time`.
+
+        `known` is what the caller remembers of the earlier backups, which can save listing the repository.
+        """
         self._context = context
         self._repository = repository
         self._known = known
@@ -94,13 +98,17 @@ class BackupComparison:
         self._time = time
         #: the repository's snapshots if they had to be listed, otherwise empty
         self.seen: Sequence[Snapshot] = ()
+        #: the gaps that were reported during the dump, by code and subject
         self._reported: dict[tuple[str, str], Gap] = {}
         self._manifests = ManifestReader(repository, known.cache)
         self._size = 0
         self._pins: list[Pin] = []
+        #: the new backup's gaps, in the form for its tags and in the form for the user
         self.stored: list[StoredGap] = []
         self.gaps: tuple[BackupGap, ...] = ()
+        #: the databases that were dropped since the last backup
         self.dropped: tuple[str, ...] = ()
+        #: a fingerprint of the new backup, which the caller may pass to the next one as `Baseline.last`
         self.baseline = ""
 
     def emit(self, event: Event) -> None:
@@ -134,7 +142,10 @@ class BackupComparison:
         return self.seen
 
     def take_listing(self, listed: Sequence[Snapshot]) -> None:
-        """Use a newer listing that the caller has made anyway, because a prune may have run in between."""
+        """Compare with this fresh listing of the repository's snapshots from now on.
+
+        The caller has made it anyway, and an older listing may name backups that a prune has removed since.
+        """
         self.listed = listed
         self.seen = listed
         with suppress(AttributeError):
@@ -168,8 +179,9 @@ class BackupComparison:
     def conclude(self, manifest: Manifest, incomplete: str, may_shrink: Collection[str]) -> None:
         """Compare the finished dump with the earlier backups, and set the gaps, pins and dropped databases.
 
-        The repository is not listed if the dump agrees with the caller's `Baseline` and has no gap.
-        `incomplete` is the snapshot's tag of that name, and `may_shrink` is as in `DumpProof`.
+        If the dump has no gap, and has the size and fingerprint that the caller expects, the repository is
+        not even listed. `incomplete` is the tag that names the databases which were changing during the dump.
+        `may_shrink` are the engine's patterns for data whose shrinking raises no alert.
         """
         known = self._known
         self._size = manifest.size
@@ -248,7 +260,10 @@ class BackupComparison:
             self._record_accepted_gaps()
 
     def _record_accepted_gaps(self) -> None:
-        """Store the caller's acceptance of open gaps, unless the repository already has it."""
+        """Record in the repository which open gaps the caller has declared as accepted, unless it has that.
+
+        Other commands and machines then see the acceptance too. A failure is only a warning.
+        """
         unrecorded = set(self._known.accepted) - accepted_ids(self.seen)
         ids = unrecorded & {gap.id for gap in self._earlier.open_gaps().values()}
         if ids:
@@ -293,7 +308,7 @@ class BackupComparison:
         lacks_database = (
             gap.missing and gap.database and databases is not None and gap.database not in databases
         )
-        if lacks_database:
+        if lacks_database:  # a whole database is missing: find the last backup that has all of it
             for entry in backups:
                 may_have_it = gap.database in (earlier.databases(entry) or ()) or earlier.is_unreadable(entry)
                 if may_have_it and gap.database not in entry.snapshot.incomplete:
@@ -301,8 +316,9 @@ class BackupComparison:
         good = next((entry for entry in backups if self._is_free_of_gap(entry, gap, key)), None)
         if good is None or lacks_database or not gap.missing:
             return _LastGoodBackup(good, has_data=False)
-        if not gap.database:
+        if not gap.database:  # a file or folder is missing
             return _LastGoodBackup(earlier.last_with_entry(gap.subject, good), has_data=True)
+        # Something inside a database is missing. A table's subject is DATABASE.TABLE.
         prefix = f"{gap.database}."
         table = gap.subject.removeprefix(prefix) if gap.subject.startswith(prefix) else ""
         manifest = earlier.manifest(good)
@@ -325,9 +341,9 @@ class BackupComparison:
         )
 
     def _limit_gaps(self, gaps: Sequence[StoredGap]) -> list[StoredGap]:
-        """Keep the 20 most serious gaps, and summarise the rest as one gap.
+        """Keep the 20 most serious gaps, and summarise the rest as one gap, so that all fit into a tag.
 
-        The summary counts as a new gap whenever the gaps in it change.
+        The summary's key is a digest of the gaps in it, so it counts as a new gap whenever they change.
         """
         gaps = sorted(gaps, key=lambda gap: (gap.code != NOT_COMPARED, not gap.lost, gap.since, gap.subject))
         rest = gaps[_MAX_NAMED_GAPS:]
@@ -345,8 +361,12 @@ class BackupComparison:
 def record_acceptance(
     repository: Repository, cluster: ClusterRef, ids: Collection[str], time: datetime, stall_seconds: float
 ) -> None:
-    """Record that the gaps with these ids are accepted. Nothing is removed or changed."""
+    """Record that a person has accepted the gaps with these ids, so that they raise no more alarms.
+
+    The record is a small snapshot of its own, with the ids in its tag `settles`. No backup is changed.
+    """
     name = f"{cluster.engine}/{cluster.namespace}/{cluster.name}"
+    # The tags for engine, cluster and namespace stay empty; `subject` names the cluster instead.
     tags = SnapshotTags("", "", "", SnapshotType.ACCEPTED, subject=name, settles="+".join(sorted(ids)))
     with repository.save("hasteward/accepted.json", tags, time, stall_seconds=stall_seconds) as stream:
         stream.write(json.dumps({"gaps": sorted(ids)}).encode())

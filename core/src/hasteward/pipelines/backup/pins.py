@@ -43,15 +43,17 @@ def pins_for_losses(earlier: EarlierBackups, sizes: Sizes, gaps: Sequence[Stored
             yield Pin.on(backup, earlier.time, reason, _ids_of_reporting_gaps(lost, new_gaps))
         elif _may_hide_a_loss(earlier.sizes(entry), sizes):
             yield Pin.on(backup, earlier.time, "files have gone, and its folders could not be compared")
-        # A backup that was not compared may have lost data itself, and has pinned nothing.
+        # Go further back only if this backup was never compared with its own predecessor: it may have
+        # lost data itself without pinning anything.
         if was_compared(entry):
             return
 
 
 def _may_hide_a_loss(before: Sizes, after: Sizes) -> bool:
-    """Return whether a path has shrunk while the sizes of the files and folders in it are unknown.
+    """Return whether a backed-up path has shrunk, and it cannot be told which of its folders have.
 
-    They are unknown in the first backup after an upgrade, for example.
+    A whole folder may then be gone unnoticed. The sizes inside a path (`entries`) are unknown in a backup of
+    an older release, for example.
     """
     if before.entries is not None and after.entries is not None:
         return False
@@ -89,12 +91,16 @@ def _reports_loss(gap: StoredGap, loss: SizeLoss) -> bool:
 
 
 def pins_for_closed_gaps(earlier: EarlierBackups, gaps: Sequence[StoredGap]) -> Iterator[Pin]:
-    """Pin the last good backup of each gap that ends with the new backup: the data may not be back."""
+    """Yield a pin for the last good backup of each unaccepted gap that the new backup no longer has.
+
+    A prune keeps that backup while the gap is open. But a gap can close although the lost data is not back,
+    so the pin continues the protection. `gaps` are the gaps of the new backup.
+    """
     if not earlier.comparable:
         return
     still_open = {(gap.key, gap.good_run) for gap in gaps}
     last = last_compared(earlier.comparable)
-    closed: dict[str, list[str]] = defaultdict(list)
+    closed: dict[str, list[str]] = defaultdict(list)  # ids of gaps, by the id of their last good backup
     for stored, gap in zip(earlier.gaps(last), last.gaps, strict=True):
         is_open = (stored.key, stored.good_run) in still_open
         if not is_open and gap.id not in earlier.accepted:
@@ -105,8 +111,12 @@ def pins_for_closed_gaps(earlier: EarlierBackups, gaps: Sequence[StoredGap]) -> 
 
 
 def record_pin(repository: Repository, earlier: EarlierBackups, pin: Pin, stall_seconds: float) -> None:
-    """Store the pin as a small snapshot of its own, which also works in an append-only repository."""
+    """Store a pin, which keeps a prune from removing an earlier backup.
+
+    The pin is a small snapshot of its own, so this also works in an append-only repository.
+    """
     cluster = f"{earlier.tags.engine}/{earlier.tags.namespace}/{earlier.tags.cluster}"
+    # The tags for engine, cluster and namespace stay empty; `subject` names the cluster instead.
     tags = SnapshotTags("", "", "", SnapshotType.PIN, subject=cluster, pin=pin.tag)
     with repository.save("hasteward/pin.txt", tags, earlier.time, stall_seconds=stall_seconds) as stream:
         stream.write(f"{pin.reason}\n".encode())

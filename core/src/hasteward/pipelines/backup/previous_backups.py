@@ -41,6 +41,10 @@ class EarlierBackups:
         accepted: Collection[str],
         manifests: ManifestReader,
     ) -> None:
+        """Pick from the `listed` snapshots the predecessors of the new backup with these `tags` and `path`.
+
+        `accepted` are ids of gaps that the caller accepts, in addition to those recorded in the repository.
+        """
         self.tags = tags
         self.path = path
         self.time = time
@@ -58,6 +62,7 @@ class EarlierBackups:
         self.series = [entry for entry in self.whole_series if was_compared(entry)]
         self._listed = {snapshot.id: snapshot for snapshot in listed}
         self._manifests = manifests
+        # Reading a manifest starts restic, so only the recent ones and a sample of the rest may be read.
         sizes = [entry.snapshot.size for entry in self.own]
         sample = [self.own[index] for index in backups_to_probe(sizes)]
         worth_reading = self.own[:_RECENT_MANIFESTS] + self.series[:1] + sample
@@ -79,10 +84,11 @@ class EarlierBackups:
         return by_selection(self.own or self.named).get(selection, [])
 
     def _is_continued(self, entry: SnapshotEntry) -> bool:
-        """Return whether the new backup continues the series of `entry`, although the selection differs.
+        """Return whether the new backup is the successor of `entry`, although it selects different data.
 
-        It does if both are of the same scheduled job, or if the new backup includes everything that `entry`
-        included by name. If `entry` named nothing, the new backup must name nothing either.
+        It is if both are of the same scheduled job, or if it still includes every database or path that
+        `entry` included by name. A backup of everything, which names nothing, is only continued by another
+        such backup.
         """
         job = self.tags.schedule_name
         if job and job == entry.snapshot.tags.schedule_name:
@@ -109,10 +115,11 @@ class EarlierBackups:
         return sizes_of(manifest) if manifest else Sizes(entry.snapshot.size or 0)
 
     def last_with_entry(self, name: str, last: SnapshotEntry) -> SnapshotEntry:
-        """Return the last backup that still has the top-level file or folder `name`.
+        """Return the backup from which the missing top-level file or folder `name` can be restored.
 
-        That is `last`, or an older pinned backup if `name` was already gone in `last`. If no backup is known
-        to have it, `last` is returned.
+        Normally that is `last`, the last backup that did not report it missing. But `name` may have been gone
+        or nearly empty by then, so the older pinned backups are searched too. If none has it, `last` is
+        returned.
         """
         if path_of(name) not in self.sizes(last).paths:
             return last
@@ -150,7 +157,8 @@ class EarlierBackups:
         intact = [entry for entry in self.own if not entry.damaged]
         for entry in intact:
             tags = self._listed[entry.manifest_id].tags
-            # Without the tag, each manifest that may be read could list other databases.
+            # Without the tag `databases`, only the manifest lists them. So a backup whose manifest may be
+            # read forms a group of its own.
             manifest_id = entry.manifest_id if entry.manifest_id in self._manifests_worth_reading else None
             contents = tags.databases or manifest_id
             gap_ids = tuple(gap.id for gap in entry.gaps)
@@ -158,9 +166,10 @@ class EarlierBackups:
         return list(newest.values())
 
     def covers(self, entry: SnapshotEntry, gap: Gap) -> bool:
-        """Return whether the selection of the earlier backup `entry` includes the subject of a new gap.
+        """Return whether the earlier backup `entry` was meant to include the data that a new gap is about.
 
-        For a gap outside a database, that is known only if the new selection adds nothing but exclusions.
+        If not, its lack of that gap proves nothing. For a gap outside a database, such as a file, the answer
+        is yes only if the new selection is the old one, perhaps with further exclusions.
         """
         if gap.database:
             return not Selection.of(entry.snapshot.selection).lacks(self.selected.only((gap.database,)))
@@ -191,7 +200,7 @@ class EarlierBackups:
         """
         names = {gap.database for gap in self.open_gaps().values() if gap.lost and gap.database}
         for entry in self.series + self.own:
-            if entry.snapshot.tags.reason:
+            if entry.snapshot.tags.reason:  # an escrow: the backup that a repair makes first
                 continue
             names.update(self.databases(entry) or ())
             # A gap that summarises others may hide lost databases, which only older backups name.

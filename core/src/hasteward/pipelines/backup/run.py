@@ -263,7 +263,7 @@ def save_proven(
     begun = context.clock.monotonic()
     with contextlib.ExitStack() as stack:
         if known.usual_size is None:
-            repository.prefetch("snapshots")
+            repository.prefetch("snapshots")  # the comparison will need the listing after the dump
         sink = SnapshotSink(context, repository, stack, path=path, tags=tags, time=time, known=known)
         comparison = sink.comparison
         proof = produce(sink)
@@ -274,6 +274,7 @@ def save_proven(
         seconds = context.clock.monotonic() - begun
     comparison.finish()
     _warn_of_damage(context, comparison.seen)
+    # the databases that were flagged before the dump, as when a restore is still loading them
     loading = sorted(set(sink.incomplete) - set(sink.left_out) - set(sink.changing))
     if loading:
         context.reporter.emit(Warned("backup.incomplete", describe_incomplete(saved.snapshot_id, loading)))

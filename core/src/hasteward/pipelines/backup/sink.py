@@ -39,6 +39,7 @@ _MAX_DATABASES_TAG = 2000
 
 
 def _new_manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: DumpProof) -> Manifest:
+    """Build a backup's manifest from its snapshot's tags and from the engine's proof of what it dumped."""
     return Manifest(
         run=tags.run,
         job=tags.job,
@@ -83,6 +84,11 @@ class SnapshotSink:
         time: datetime,
         known: Baseline,
     ) -> None:
+        """Prepare to write the snapshot with this `path`, `tags` and `time`. restic is not started yet.
+
+        `stack` will own the restic processes: closing it discards whatever is not committed. `known` is what
+        the caller remembers of the earlier backups.
+        """
         self._context = context
         self._repository = repository
         self._stack = stack
@@ -93,6 +99,8 @@ class SnapshotSink:
         self._data_stream: SaveStream | None = None
         self._manifest_stream: SaveStream | None = None
         # The manifest's own tags start with their usual values, and are corrected after the dump.
+        # `follows` records the true order of backups, in case a clock is wrong. That needs a listing of
+        # the repository, which is avoided if the caller knows the usual size.
         records_order = known.usual_size is None and tags.type == SnapshotType.BACKUP
         self._follows = IN_ORDER if records_order else ""
         self._gaps = NO_GAPS
@@ -108,9 +116,10 @@ class SnapshotSink:
         self.changing: tuple[str, ...] = ()
 
     def announce(self, databases: Sequence[str]) -> None:
-        """Record the databases of the dump in the manifest's tags, unless the manifest was already started.
+        """Note the dump's databases for the manifest's tags (`DumpOptions.announce`).
 
-        Implements `DumpOptions.announce`.
+        Later backups then see them in a listing, without reading the manifest. Once the manifest's restic has
+        started, its tags are fixed, and the call is ignored.
         """
         if self._manifest_stream is None:
             self._databases = _databases_tag(databases)
@@ -128,7 +137,8 @@ class SnapshotSink:
             )
         self.incomplete = tuple(sorted({*self.incomplete, *databases}))
         if self.incomplete:
-            # `identify` may have ignored a flagged database, so the tag "no data" is not reliable.
+            # Also clear the tag `data`, which may say that the server is empty: the engine may have ignored
+            # a flagged database when it decided that.
             self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete), data="")
 
     def restart(self, without: Sequence[str], changing: Sequence[str] = ()) -> None:
@@ -154,6 +164,7 @@ class SnapshotSink:
         self.flag_incomplete(flagged)
 
     def _start_snapshot(self, path: str, tags: SnapshotTags) -> SaveStream:
+        """Start restic for a new snapshot, and return its input. The snapshot exists only after a commit."""
         stall = self._context.tuning.stall_seconds
         return self._stack.enter_context(self._repository.save(path, tags, self._time, stall_seconds=stall))
 
@@ -170,6 +181,7 @@ class SnapshotSink:
         return self._manifest_stream
 
     def _manifest_tags(self) -> SnapshotTags:
+        """Return the manifest's tags: those of the data, plus the backup's order, gaps and databases."""
         tags = replace(self._tags, type=SnapshotType.MANIFEST)
         return replace(tags, follows=self._follows, gaps=self._gaps, databases=self._databases)
 
@@ -192,7 +204,7 @@ class SnapshotSink:
         damaged, all files are read again.
         """
         self._tags = replace(self._tags, format=tree_format)
-        if self._tree is not None:
+        if self._tree is not None:  # the engine is trying again
             self._abandon_tree()
         listed = self._repository.snapshots()
         self.comparison.take_listing(listed)
@@ -205,13 +217,14 @@ class SnapshotSink:
             self._context.reporter.emit(Warned("repository.damaged", f"{error.message}, {text}"))
             self._abandon_tree()
             self._save_files(Walk(paths, exclude, parent=""))
-        # only the listing has the id of the tree
+        # `commit` needs restic's id of the saved tree, which only a new listing has. Start that now.
         self._repository.prefetch("snapshots")
 
     def _abandon_tree(self) -> None:
-        """Give up an attempt to save a tree, and use a new run id for the next attempt.
+        """Give up an attempt to save a tree of files, and use a new run id for the next attempt.
 
-        A manifest with the same run id would also prove the snapshot of the abandoned attempt.
+        The abandoned snapshot may already exist. A manifest proves the snapshots with its run id, so with the
+        same id it would make that snapshot look like a valid backup.
         """
         self._stack.close()
         self._manifest_stream = None
@@ -274,6 +287,7 @@ class SnapshotSink:
         comparison.conclude(manifest, self._tags.incomplete, proof.may_shrink)
         comparison.record_pins()
         self._gaps = gaps_tag(comparison.stored)
+        # An empty tag is not recorded for this backup, and stays empty.
         if self._databases:
             self._databases = _databases_tag(databases or ())
         if self._follows:

@@ -70,7 +70,11 @@ class SizeCheck:
     may_shrink: Collection[str]
 
     def gaps(self) -> list[StoredGap]:
-        """Return the new backup's gaps about its size: earlier gaps that are still open, and new gaps."""
+        """Return the new backup's gaps about its size: earlier gaps that are still open, and new gaps.
+
+        The size of the whole backup (`TOTAL`) is checked first. If that has just collapsed, one gap says so.
+        Otherwise each database or path that has shrunk gets a gap of its own.
+        """
         earlier = self.earlier
         # Recovered snapshots are of arbitrary moments, so they do not form a series.
         if not earlier.comparable or earlier.tags.type == SnapshotType.RECOVERED:
@@ -135,8 +139,9 @@ class SizeCheck:
     def _is_of_namesake(self, good: SnapshotEntry) -> bool:
         """Return whether the backup `good` is of another cluster with the same name that is still in use.
 
-        A cluster that was backed up after this cluster's first backup was not replaced by this cluster, so
-        its larger size is no sign of a loss.
+        A recreated cluster is compared with the cluster that it has replaced. But if that other cluster was
+        backed up again after this cluster's first backup, the two exist side by side, and their different
+        sizes are no sign of a loss.
         """
         own = self.earlier.own
         if not own or good in own:
@@ -152,6 +157,7 @@ class SizeCheck:
         that is known to come and go.
         """
         has_no_data = self.earlier.tags.data == NO_DATA
+        # `has_collapsed` tolerates the loss of a few bytes. A server without any data gets no tolerance.
         is_collapse = has_shrunk if has_no_data else has_collapsed
         backups = self._baseline_backups()[:COMPARED_BACKUPS]
         # Nearly always the listing shows that all is well, and no manifest has to be read.
@@ -163,7 +169,8 @@ class SizeCheck:
             transient |= self._varying(self._normal_history(TOTAL))
         changes = [self._size_change(entry, transient) for entry in backups]
         total = changes[0].after.total
-        # A backup of 0.2.0 has no entries, so a cache cannot be left out of its size.
+        # Release 0.2.0 did not record the sizes of folders (`entries`). If a folder such as a cache is
+        # left out of the newest size, those backups would look too large, so they are not used.
         has_entries = changes[0].before.entries is not None
         leaves_out = has_entries and changes[0].before.total < listed_sizes[0]
         comparable = (
@@ -177,25 +184,28 @@ class SizeCheck:
         return self._new_size_gap(TOTAL, usual, backups[newest_good], changes[newest_good])
 
     def _baseline_backups(self) -> list[SnapshotEntry]:
-        """Return the backups from which the usual size is calculated, newest first.
+        """Return the earlier backups from which the usual size is calculated, newest first.
 
-        If the last backup is much smaller than older backups and has no open gap for that, its size is the
-        new normal. The larger backups are then left out, however few a prune has left of the time in between.
+        This is called only while no alert about the total size is open. So if the data has shrunk in the
+        past, that was accepted or harmless, and must not raise an alert now. The list therefore ends before
+        the first backup that is more than twice as large as the last one.
         """
         backups = [entry for entry in self._normal_history(TOTAL) if entry.snapshot.size is not None]
         if not backups or not backups[0].records_gaps:
+            # Older releases stored no alerts. If one made the last backup, a small size may be a real loss.
             return backups
-        last = backups[0].snapshot.size or 0
-        return list(takewhile(lambda entry: not has_shrunk(last, entry.snapshot.size), backups))
+        last_size = backups[0].snapshot.size or 0
+        return list(takewhile(lambda older: not has_shrunk(last_size, older.snapshot.size), backups))
 
     def _normal_history(self, name: str) -> list[SnapshotEntry]:
-        """Return the last backup, and the older ones in which `name` was not reported to have shrunk.
+        """Return the backups that show the normal size of `name`: a database, a path or `TOTAL`.
 
-        An accident that was repaired must not make the next accident look ordinary.
+        The newest backup is always included. Older backups that reported a loss in `name` are left out, so
+        that a past accident does not make the next one look ordinary.
         """
         history: list[SnapshotEntry] = []
         for entry in self.earlier.comparable:
-            # The size of a stream of files includes their headers.
+            # Files saved as a tree and as one stream are not comparable: a stream's size includes headers.
             if entry.snapshot.is_tree != self.is_tree:
                 continue
             if not history or not any(_affects_size_of(gap, name) for gap in self.earlier.gaps(entry)):
@@ -205,7 +215,8 @@ class SizeCheck:
     def _shrunk_parts(self) -> Iterator[StoredGap]:
         """Yield a gap for each database and path that was steady, and has halved since the last backup."""
         earlier = self.earlier
-        # An escrow does not know what is silenced, so it leaves the alert to the next backup.
+        # Only an escrow, the backup before a repair, has a `reason`. It does not know the user's
+        # --may-shrink patterns, so it leaves the alert to the next backup.
         if earlier.tags.type != SnapshotType.BACKUP or earlier.tags.reason or not earlier.own:
             return
         last = earlier.first_readable(
@@ -214,6 +225,7 @@ class SizeCheck:
         if last is None or last.snapshot.is_tree != self.is_tree:
             return
         for name in self._halved_parts(self._size_change(last)):
+            # Check again without the data that is known to come and go, such as a cache.
             older = [entry for entry in self._normal_history(name) if entry.position <= last.position]
             transient = self._varying(older)
             change = self._size_change(last, transient)
@@ -222,10 +234,10 @@ class SizeCheck:
                 yield self._new_size_gap(name, change.before.parts[name], last, change)
 
     def _parts_not_back(self, closed: StoredGap) -> list[StoredGap]:
-        """Return a gap for each part that is still halved, although the gap about the total size has
-        `closed`.
+        """Return a gap for each database or path that is still halved, although the total size is back.
 
-        The total size can be back because something else has grown.
+        `closed` is the gap about the total size that has just ended. It may have ended only because something
+        else has grown, which must not hide the loss.
         """
         good = self.earlier.of_run(closed.good_run)
         if good is None or good not in self.earlier.series:
@@ -237,7 +249,11 @@ class SizeCheck:
         ]
 
     def _halved_parts(self, change: _SizeChange) -> list[str]:
-        """Return the parts that have halved, the largest first. A dropped database is only a warning."""
+        """Return the databases and paths that have less than half of their earlier size, the largest first.
+
+        Left out are tiny ones, those whose loss another gap has `explained`, and dropped databases, which
+        only get a warning.
+        """
         before, after = change.before.parts, change.after.parts
         candidates = (
             name for name in after if before.get(name, 0) >= _TRIVIAL_BYTES and name not in self.explained
@@ -251,7 +267,10 @@ class SizeCheck:
         return [self._size_change(entry).before for entry in recent if self.earlier.manifest(entry)]
 
     def _varying(self, history: Sequence[SnapshotEntry]) -> set[str]:
-        """Return the entries and parts that have shrunk and come back before, without an alert."""
+        """Return the names of the data that comes and goes in `history`, so that its shrinking is normal.
+
+        These can be top-level files and folders (`entries`), or whole databases and paths (`parts`).
+        """
         observed = self._recent_sizes(history)
         entry_sizes = [sizes.entries for sizes in observed if sizes.entries is not None]
         entry_names = set(chain.from_iterable(entry_sizes))
@@ -275,6 +294,7 @@ class SizeCheck:
             databases = earlier.databases(entry)
             if databases is None or entry.snapshot.empty:
                 break
+            # A database that is absent here did not exist yet, unless a gap says that it was missed.
             short_lived |= dropped - databases - {gap.subject for gap in entry.gaps}
             if entry in baseline:
                 dropped |= databases - self.existing
@@ -350,6 +370,7 @@ class SizeCheck:
         if inside:
             text += f"; {describe_losses(inside)}"
         hint = "if data is lost, restore the last backup without this gap"
+        # Suggest the narrowest pattern. There is none for the whole backup, whose name is "".
         culprit = inside[0].name if len(inside) == 1 else name
         if culprit:
             hint += f"; if it always comes and goes, add --may-shrink {shlex.quote(glob.escape(culprit))}"

@@ -51,7 +51,10 @@ class Analysis:
 
     @property
     def doubt(self) -> str:
-        """The reason why the primary may lack commits; "" if it provably has all of them."""
+        """The reason why the primary may lack commits; "" if it provably has all of them.
+
+        Even with that proof, one question can remain open: a second member that accepts writes.
+        """
         if self.authority is Authority.PROVABLE:  # a second primary may commit at any moment
             return "; ".join(question.text for question in self.questions)
         return self.reason
@@ -78,6 +81,8 @@ def analyse(
         for member in evidence.members
     )
     recovering = _recovering_members(evidence, decision, assessments)
+    # "Illegible" members cannot be compared by their files. If one may yet start, it could turn out to
+    # have the latest data, so no member is named as the newest for now.
     illegible_may_recover = any(name in recovering for name in decision.illegible)
     assessments = tuple(with_relief(evidence, decision.standing, assessed) for assessed in assessments)
     return Analysis(
@@ -127,6 +132,7 @@ def _recovering_members(
             continue
         if decision.standing[member.name] in {Standing.DIVERGED, Standing.AHEAD}:
             continue
+        # a former primary whose WAL cannot be compared may have commits of its own
         if member.name in decision.illegible and member.writes:
             continue
         reason = recovery_reason(member, cluster, primary_server)

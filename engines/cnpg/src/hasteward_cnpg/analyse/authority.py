@@ -179,8 +179,9 @@ def decide_authority(evidence: Evidence) -> AuthorityDecision:
 def _result_without_reference(member: MemberEvidence, reference: MemberEvidence | None) -> _MemberResult:
     """Return a member's standing when the WAL position of the reference (the named primary) is unknown.
 
-    If the reference's files are illegible, no comparison will ever be possible. Then any commit of the member
-    may exist nowhere else, so all of its WAL is reported as its own branch.
+    Usually the standing is just UNKNOWN. But if the reference is illegible (it was read, and shows no
+    position), no comparison will ever be possible. Then any commit of the member may exist nowhere else, so
+    all of its WAL is reported as its own branch, with an unknown number of commits.
     """
     if member.seeding:
         return _MemberResult(Standing.SEEDING)
@@ -196,7 +197,7 @@ def _result_without_reference(member: MemberEvidence, reference: MemberEvidence 
 
 
 def _is_illegible(member: MemberEvidence) -> bool:
-    """Return whether the member's files were read but do not show its WAL position."""
+    """Return whether the member was read but does not show its WAL position, so that no retry helps."""
     return isinstance(member.position, Illegible)
 
 
@@ -217,7 +218,10 @@ def _no_reference_question(cluster: ClusterFacts, reference: MemberEvidence | No
 
 
 def _question_if_unread(member: MemberEvidence, risk: str) -> OpenQuestion | None:
-    """Return an open question if the member's WAL position could not be read. `risk` is added to its text."""
+    """Return an obstacle to the proof of the latest data if the member's WAL position could not be read.
+
+    `risk` is appended to its text, as in "; it may have commits that the primary lacks".
+    """
     match member.position:
         case Known() | Absent():
             return None
@@ -235,8 +239,10 @@ def _question_if_unread(member: MemberEvidence, risk: str) -> OpenQuestion | Non
 def _compare_member(
     member: MemberEvidence, reference: MemberEvidence, reference_position: Position
 ) -> _MemberResult:
-    """Return how the member's data relates to the reference's: by streaming if possible, else by their
-    WAL.
+    """Return whether the member is level with, behind, ahead of or diverged from `reference`.
+
+    A standby that streams from the reference needs no further proof. Otherwise their WAL is compared. A
+    member with another system identifier can never be compared, which `illegible` records.
     """
     if member.name == reference.name:
         return _MemberResult(Standing.REFERENCE)
@@ -264,9 +270,10 @@ def _compare_member(
 
 
 def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _MemberResult | None:
-    """Return the standing of a standby that streams from the reference; None if streaming proves nothing.
+    """Return the standing of a standby that streams from `reference`; None if streaming proves nothing.
 
-    Such a standby has the reference's WAL, whatever its files say.
+    Such a standby has only the reference's WAL, whatever its files say, so it is level or behind. If it seems
+    to be ahead, or a position is unknown, the caller has to compare their WAL.
     """
     if not isinstance(reference.server, Known):
         return None
@@ -291,8 +298,9 @@ def _result_by_wal(
 ) -> _MemberResult:
     """Return a member's standing from the comparison of its WAL with the reference's WAL.
 
-    Their histories may have diverged, so the commits past the fork decide. If the member has WAL past the
-    fork or wrote WAL itself, the WAL before the fork must also be proven identical.
+    The commits past the fork of their histories decide. But members that were promoted separately have equal
+    timeline numbers and different WAL. So if the member has WAL past the fork (`relation.mine` bytes) or was
+    a primary, the WAL before the fork must also be proven identical (`comparison.alike`).
     """
     relation = compare(member_position, reference_position)
     comparison = member.against(reference.name)
@@ -315,7 +323,11 @@ def _result_by_wal(
 
 
 def _complete_or_behind(relation: Relation, comparison: Comparison) -> Standing:
-    """Return COMPLETE if the reference has no commit past the end of the member's WAL, otherwise BEHIND."""
+    """Return COMPLETE if the reference has no commit past the end of the member's WAL, otherwise BEHIND.
+
+    `relation.theirs` is the reference's further WAL in bytes, and `comparison.theirs` counts the commits in
+    it.
+    """
     lacks_no_commit = isinstance(comparison.theirs, Known) and comparison.theirs.value.commits == 0
     return Standing.COMPLETE if relation.theirs == 0 or lacks_no_commit else Standing.BEHIND
 
@@ -384,7 +396,8 @@ def _result_with_different_wal(
 def _unknown_result(member: MemberEvidence, text: str, comparison: Comparison | None) -> _MemberResult:
     """Return an UNKNOWN standing, with `text` as the reason why the comparison of WAL is inconclusive.
 
-    If the comparison ran and none of its reads failed, repeating it cannot help: the member is illegible.
+    `comparison` is None if none was made. If it was made and none of its reads failed, repeating it cannot
+    help, and the question is marked as `illegible`.
     """
     illegible = comparison is not None and not any(
         failed(reading) for reading in (comparison.alike, comparison.mine, comparison.theirs)
@@ -414,16 +427,18 @@ def _decide(
     results: Mapping[str, _MemberResult],
     questions: list[OpenQuestion],
 ) -> AuthorityDecision:
-    """Combine the members' comparisons and the open questions into the decision who has the latest data.
+    """Decide which members have the latest data, and whether that is proven.
 
-    Any unknown fact makes the decision undeterminable. If only illegible members are in doubt, the decision
-    still names the newest of the other members.
+    `results` compares each member with the `reference`, the primary that the Cluster names. `questions` are
+    the obstacles to the proof. If any of them is an unknown fact, the decision is UNDETERMINABLE.
     """
     questions = [*_split_brain_questions(evidence), *questions]
     standing = {name: result.standing for name, result in results.items()}
     branches = _branches(reference, results)
+    # These kinds of question are bad news, but certain. Every other kind is an unknown fact.
     established = {*_PRIMARY_LACKS_COMMITS, Uncertainty.TWO_PRIMARIES}
     unknown = [question for question in questions if question.kind not in established]
+    # Members that are ahead of the primary are also compared with the furthest one, which can fail too.
     leader, others_ahead = _find_leader(evidence, results)
     unknown += [
         result.question
@@ -435,6 +450,9 @@ def _decide(
     if unknown or reference is None:
         authority = Authority.UNDETERMINABLE
         reason = _why_undeterminable([*questions, *unknown])
+        # A member is "illegible" if it was read in full and still cannot be compared, so no retry helps.
+        # If nothing else is unknown, `newest` still names the best of the other members: one of them can
+        # be promoted once the data of the illegible members is saved.
         if all(question.illegible for question in unknown):
             illegible = tuple(dict.fromkeys(question.member for question in unknown))
         if not illegible:
@@ -457,9 +475,10 @@ def _split_brain_questions(evidence: Evidence) -> list[OpenQuestion]:
 
 
 def _branches(reference: MemberEvidence | None, results: Mapping[str, _MemberResult]) -> dict[str, Branch]:
-    """Return, by member, the WAL that it has past a fork.
+    """Return, by member, its branch: the WAL past a fork, which is lost if the member is overwritten.
 
-    The branch of the reference is the largest run of its commits that any diverged member lacks.
+    If members have diverged, the reference (the named primary) has a branch too. They may have forked at
+    different points, so the branch with the most commits is used.
     """
     branches = {name: result.branch for name, result in results.items() if result.branch is not None}
     lacked = [result.lacks for result in results.values() if result.lacks]

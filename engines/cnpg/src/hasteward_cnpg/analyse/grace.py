@@ -50,6 +50,7 @@ def _recent_cluster_change(cluster: ClusterFacts | None, primary: ServerFacts | 
     if cluster.switching and cluster.target_age is not None and cluster.target_age < _SWITCH_SECONDS:
         return f"a switchover started {cluster.target_age:.0f} s ago"
     primary_age = cluster.primary_age
+    # A primary on the first timeline was never promoted: it is new only because the cluster is.
     may_be_promoted = primary is None or primary.timeline > _FIRST_TIMELINE
     if may_be_promoted and primary_age is not None and primary_age < SETTLE_SECONDS:
         return f"the primary changed {primary_age:.0f} s ago"
@@ -67,6 +68,7 @@ def _recent_member_start(member: MemberEvidence) -> str:
         if server.in_recovery and server.uptime is not None and server.uptime < SETTLE_SECONDS:
             return f"its server started {server.uptime:.0f} s ago"
         return ""
+    # A server whose logins fail on damaged files is already up, so waiting does not help.
     has_finished_starting = Trouble.NO_LOGIN in member.troubles
     return (
         _recent_pod_start(member.pod.value)
@@ -110,7 +112,11 @@ def is_source_disconnected(member: MemberEvidence, cluster: ClusterFacts | None)
 
 
 def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: MemberEvidence) -> bool:
-    """Return whether the member lacks its pod or does not stream, for no known cause, so that it may pass."""
+    """Return whether the member lacks its pod or does not stream, in a way that may end by itself soon.
+
+    That is not so if a cause is known: it is being seeded, is fenced, has errors in its log, or replays WAL
+    from the archive (`advancing`). `reference` is the named primary, which streams only in a replica cluster.
+    """
     if member.seeding or cluster.is_fenced(member.name) or member.troubles:
         return False
     if member is reference:
@@ -124,7 +130,10 @@ def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: 
 
 
 def has_advanced(before: MemberEvidence | None, now: MemberEvidence) -> bool:
-    """Return whether a standby without a WAL receiver has replayed WAL between two readings."""
+    """Return whether a standby without a WAL receiver has replayed WAL between two readings, or earlier.
+
+    Such a standby is catching up from the archive, and needs no repair although it does not stream.
+    """
     if before is None or not isinstance(before.server, Known) or not isinstance(now.server, Known):
         return False
     earlier = before.server.value

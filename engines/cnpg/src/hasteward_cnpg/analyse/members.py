@@ -76,6 +76,7 @@ def assess(
         # a second writable server, or a standby on another timeline: neither streams from the primary
         health = Health.NOT_STREAMING
         missing = ()
+    # the head of a replica cluster that does not stream from its source, and has no archive to read instead
     is_cut_off = (
         cluster is not None and not cluster.source_archives and is_source_disconnected(member, cluster)
     )
@@ -98,7 +99,8 @@ def assess(
         branch=decision.branches.get(member.name),
         blank=isinstance(member.position, Absent),
         behind=better_candidate(evidence, decision, member),
-        # its PVCs get deleted, and WAL without a commit can still have a prepared transaction
+        # A member that the operator has fenced as diverged gets new PVCs, so its files are saved first.
+        # Even WAL without a commit can hold a prepared transaction.
         capture=cluster is not None and member.name in cluster.diverged and has_files,
     )
 
@@ -134,9 +136,10 @@ def readable_when_stopped(
 
 
 def _is_running_but_unreadable(member: MemberEvidence, patience: float) -> bool:
-    """Return whether the member runs without serving, and its WAL position could not be read.
+    """Return whether the member's container runs, but neither its server nor its files gave a WAL position.
 
-    A new pod gets `patience` seconds to start before it counts.
+    Stopping that server would make the files readable. A pod that was never ready (`fresh`) first gets
+    `patience` seconds to start.
     """
     if not failed(member.position) or not isinstance(member.pod, Known):
         return False
@@ -214,7 +217,7 @@ def _server_health(
             return _HealthResult(Health.UNDETERMINABLE, missing=(reason,))
         case Known(server) if not server.in_recovery:
             return _primary_health(member, server, primary, primary_server)
-        case Known(server) if member is primary:
+        case Known(server) if member is primary:  # in a replica cluster, the primary is in recovery too
             return _HealthResult(Health.HEALTHY, _designated_evidence(server))
         case Known(server):
             return _standby_health(member.name, server, primary_server, lag_bytes)
@@ -257,7 +260,11 @@ def _primary_health(
     primary: MemberEvidence | None,
     primary_server: ServerFacts | None,
 ) -> _HealthResult:
-    """Determine the health of a member that accepts writes. Only the Cluster's named primary is healthy."""
+    """Determine the health of a member that accepts writes.
+
+    It is healthy only if it is `primary`, the member that the Cluster names. Any other writer may be a split
+    brain, so its health is undeterminable, and `missing` says what would have to be known.
+    """
     evidence = (f"accepts writes on timeline {server.timeline} at {server.current}",)
     if member is primary:
         return _HealthResult(Health.HEALTHY, evidence)
@@ -314,7 +321,11 @@ def _lag(name: str, server: ServerFacts, primary: ServerFacts) -> int | None:
 
 
 def _missing_standby_fact(server: ServerFacts, reference: ServerFacts | None) -> str:
-    """Return what would have to be known to assess a standby that has a WAL receiver; "" if nothing."""
+    """Return what is unknown or unexplained about a standby, and prevents assessing it; "" if nothing is.
+
+    `reference` is the primary's server. A standby with another system identifier, a later timeline or more
+    WAL than the primary cannot simply be following it.
+    """
     if reference is None or reference.reached is None:
         return "the position and timeline of the primary"
     if server.system_id != reference.system_id:

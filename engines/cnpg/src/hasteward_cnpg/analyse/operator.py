@@ -43,7 +43,8 @@ def blocking_fences(evidence: Evidence, name: str) -> tuple[str, ...]:
     The operator creates no pod until the existing pods are ready, which a fenced pod is not.
     """
     cluster = cluster_of(evidence)
-    if cluster is None or cluster.diverged:  # an operator that fences replicas itself waits for no fenced pod
+    # An operator version that fences `diverged` replicas by itself does not wait for fenced pods.
+    if cluster is None or cluster.diverged:
         return ()
     with_pod = [member.name for member in evidence.members if isinstance(member.pod, Known)]
     return tuple(other for other in with_pod if other != name and cluster.is_fenced(other))
@@ -52,7 +53,9 @@ def blocking_fences(evidence: Evidence, name: str) -> tuple[str, ...]:
 def rewound_at_start(evidence: Evidence, standing: Mapping[str, Standing], fenced: str) -> tuple[str, ...]:
     """Return the members that may lose commits of their own when the fence of the member `fenced` is lifted.
 
-    The operator rewinds a former primary as it starts. A fence of ``*`` can only be lifted for all members.
+    The operator rewinds a former primary as it starts, and an unreadable member may be one. That is harmless
+    only if the primary has all its commits (`CONTAINED`). A fence of ``*`` can only be lifted for all
+    members.
     """
     cluster = cluster_of(evidence)
     if cluster is None:

@@ -17,6 +17,8 @@ def why_not_promotable(decision: AuthorityDecision, member: str, captures: Colle
     """Return why promoting the member would lose commits; "" if it would not.
 
     `captures` are the members whose data is saved before the promotion, so that their commits are not lost.
+    In a diverged cluster no member has all commits, so any may be promoted if the other branches are saved.
+    `decision.illegible` are members whose WAL cannot be compared at all.
     """
     if decision.illegible:
         return _why_unsafe_with_illegible(decision, member, captures)
@@ -34,10 +36,11 @@ def why_not_promotable(decision: AuthorityDecision, member: str, captures: Colle
 
 
 def _why_unsafe_with_illegible(decision: AuthorityDecision, member: str, captures: Collection[str]) -> str:
-    """Return why promoting `member` may lose commits while some members are illegible; "" if it cannot.
+    """Return why promoting `member` may lose commits while some members are illegible; "" if it is safe.
 
-    An illegible member cannot be compared with the others. So every member that is not proven to have no
-    commits of its own must be among `captures`, whose data is saved first.
+    An illegible member's WAL cannot be compared, so it may have unique commits. It must be among `captures`,
+    the members whose data is saved first. If `member` is not the newest of the rest either, the same holds
+    for the primary and for every member that may have commits which the primary lacks.
     """
     at_risk = set(decision.illegible)
     if member not in decision.newest:
@@ -49,10 +52,11 @@ def _why_unsafe_with_illegible(decision: AuthorityDecision, member: str, capture
 
 
 def better_candidate(evidence: Evidence, decision: AuthorityDecision, standby: MemberEvidence) -> str:
-    """Return the name of a promotable member whose WAL continues the WAL of `standby`; "" if there is none.
+    """Return a member that is a better choice for promotion than `standby`; "" if there is none.
 
-    No candidate is named for a member that wrote its own WAL, because members that were promoted separately
-    have equal timeline numbers. Nor for a member with every commit: the WAL that it lacks holds no data.
+    A better member can start, and has all the WAL of `standby` and more. None is named if `standby` already
+    has every commit. None is named for a former primary either: members that were promoted separately have
+    equal timeline numbers, so their positions do not prove a shared history.
     """
     if standby.writes or standby.name in decision.newest or not isinstance(standby.position, Known):
         return ""
@@ -104,8 +108,10 @@ def rewind_point(evidence: Evidence, member: MemberEvidence, promoted: MemberEvi
 
 
 def _has_same_wal(member: MemberEvidence, other: MemberEvidence, until: Lsn) -> bool:
-    """Return whether two members provably have the same WAL up to `until`, and their later WAL is
-    readable.
+    """Return whether two members provably have the same WAL up to `until`, as a safe pg_rewind requires.
+
+    Streaming proves that. Otherwise their WAL must have been compared and found `alike`, and the WAL of both
+    past the fork (`mine`, `theirs`) must have been readable.
     """
     if member.name == other.name or follows(member, other):
         return True

@@ -60,8 +60,10 @@ def is_lost(claim: Reading[ClaimState]) -> bool:
 
 
 def describe_full_volume(member: MemberEvidence) -> str:
-    """Return the message that a volume of the member is full, with the Cluster's field to enlarge if
-    known.
+    """Return the message that a volume of the member is full, with the Cluster's field to enlarge if known.
+
+    `member.full` names the full volumes, such as "storage" or "walStorage". `member.fixed` names the volumes
+    that cannot grow.
     """
     if not member.full:
         return "its log says that a volume is full, which was not measured"
@@ -79,9 +81,11 @@ def may_be_overwritten(
 ) -> bool:
     """Return whether a member may be overwritten, given its standing as read again with its server stopped.
 
-    `agreed` means that its own commits are captured first, or that their loss was confirmed. `empty` means
-    that the plan found no data; plan and standing must match in this. `captured_blind` means that the member
-    cannot be compared with the others, and that its files are captured first.
+    It may if the primary has all its commits (`CONTAINED`). Three cases depend on the plan:
+
+    - If the plan found no data (`empty`), the member must still have none, and the other way round.
+    - A member that cannot be compared needs `captured_blind`: its files are saved first.
+    - A diverged member needs `agreed`: its own commits are saved first, or their loss was confirmed.
     """
     if empty or standing is Standing.NOTHING:
         return empty and standing is Standing.NOTHING
@@ -126,7 +130,10 @@ def remediation(
 
 
 def only_if_named(assessed: Assessment) -> bool:
-    """Return whether the member needs new data, but a repair without ``-i`` leaves it alone."""
+    """Return whether the member needs new data, but is repaired only if the user names it with ``-i``.
+
+    The assessment has no field for that, so it is recognized by the fixed ending of its reason.
+    """
     return assessed.reason.endswith(_IF_NAMED)
 
 
@@ -227,6 +234,7 @@ def _remedy_if_diverged(member: MemberEvidence, standing: Standing, primary: Ser
         return Remedy(
             Remediation.RESEED, f"its WAL diverged with {commits}, under the primary's timeline number"
         )
+    # pg_rewind needs the member's WAL past the fork. That is readable if its commits there were counted.
     readable = any(isinstance(comparison.mine, Known) for comparison in member.comparisons)
     if readable and not member.troubles & {Trouble.NO_CHECKPOINT, Trouble.NO_CONTROL}:
         return Remedy(
@@ -261,7 +269,12 @@ def _remedy_on_same_timeline(
 
 
 def _remedy_without_reseed(member: MemberEvidence, health: Health, primary: ServerFacts | None) -> Remedy:
-    """Return the remedy for whatever keeps a member from streaming, if the WAL it needs may still exist."""
+    """Return the remedy for a member that is down or does not stream, but can continue from its data.
+
+    The default is a restart. A rewind is chosen where a restart cannot help: the data directory has a wrong
+    mode, a leftover primary_conninfo overrides the operator's (`shadowed`), or the server has never received
+    WAL. A full volume needs a person.
+    """
     if Trouble.DISK_FULL in member.troubles:
         return Remedy(Remediation.NONE, describe_full_volume(member))
     if Trouble.MODE in member.troubles:
@@ -278,9 +291,10 @@ def _remedy_without_reseed(member: MemberEvidence, health: Health, primary: Serv
 
 
 def never_streamed(member: MemberEvidence, primary: ServerFacts | None) -> str:
-    """Return evidence that a standby received no WAL although the primary was running; "" if it may have.
+    """Return evidence that a standby has received no WAL since it started; "" if it may have.
 
-    The facts of the servers decide, not the order of log lines: a rewind writes them in a different order.
+    Both servers must have been running long enough to connect. Another restart would then not help. This is
+    decided from the servers' state, because the order of log lines is unreliable after a rewind.
     """
     if (
         not isinstance(member.server, Known)
@@ -312,10 +326,10 @@ def _is_starting(member: MemberEvidence, patience: float) -> bool:
 
 
 def why_restart_is_useless(member: MemberEvidence, patience: float) -> str:
-    """Return evidence that a new pod would not help this member; "" if it may help.
+    """Return evidence that a restart, which replaces the pod, would not help this member; "" if it may.
 
-    A restart replaces the pod and leaves no other trace. So a pod that was never ready counts as the result
-    of a restart, while a pod that was ready before is worth restarting.
+    Nothing records earlier restarts. But if the pod has never been ready (`fresh`), a new pod has in effect
+    been tried. That has failed if it keeps crashing, or is not ready after `patience` seconds.
     """
     if not isinstance(member.pod, Known) or not member.pod.value.fresh or member.troubles:
         return ""
@@ -345,6 +359,7 @@ def _why_wal_is_missing(member: MemberEvidence) -> str:
         return "the WAL it needs next has been removed from the primary"
     end = member.position.value.end if isinstance(member.position, Known) else None
     for comparison in member.comparisons:
+        # `alike` compares both members' WAL where this member's ends. Absent means that this WAL is gone.
         match comparison.alike:
             case Absent(why):
                 return f"the primary no longer has the WAL from {end} on ({why})"

@@ -29,7 +29,10 @@ def endangered_by_rewind(
 
 
 def _starts_as_primary(member: MemberEvidence | None, *, if_unread: bool) -> bool:
-    """Return whether the member has a primary's data directory, or `if_unread` if it could not be read."""
+    """Return whether the member's server would start as a primary; `if_unread` if that cannot be read.
+
+    A stopped member does if it last ran as a primary (`writes`) and has no ``standby.signal``.
+    """
     if member is not None and isinstance(member.server, Known):
         return member.writes
     if member is not None and isinstance(member.files, Known):

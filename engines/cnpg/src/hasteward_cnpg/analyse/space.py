@@ -94,7 +94,7 @@ def _wal_of(member: MemberEvidence) -> _PrimaryWal | None:
     if not isinstance(member.files, Known):
         return None
     files = member.files.value
-    free = 0 if files.free is None else files.free[1]
+    free = 0 if files.free is None else files.free[1]  # of (data volume, WAL volume)
     return _PrimaryWal(files.position.end, files.control.segment_bytes, free, member.wal.value)
 
 
@@ -128,9 +128,10 @@ def blocking_replicas(
 ) -> tuple[str, ...]:
     """Return the fewest replicas that must be given up to free space on `member`, a stopped full primary.
 
-    The replicas furthest behind are given up first. Unreadable replicas are always included, because nothing
-    is done beside such a member unless a person says so. The result is empty if no replica has to be given
-    up, or if giving up all of them would not help.
+    To give up a replica is to remove the WAL that it still needs. The replicas furthest behind go first.
+    Unreadable replicas are always included, because a repair does not proceed while a member is unreadable
+    unless a person gives it up. The result is empty if no replica has to be given up, or if giving up all of
+    them would not help.
     """
     wal = _wal_of(member)
     if wal is None or isinstance(member.server, Known):
@@ -177,7 +178,7 @@ def find_relief(
     retention = required_retention(evidence, standing, member, wal, without)
     if isinstance(retention, str):
         return f"{advice}; its WAL is retained, because {retention}"
-    if running:  # its slots advance by themselves, and its configuration counts
+    if running:  # a running server advances its slots by itself, and obeys its wal_keep_size
         configured_segments = (wal.facts.keep or 0) * MIB // wal.segment_bytes
         retention = replace(retention, slots={})
         if configured_segments >= retention.keep:
@@ -200,11 +201,12 @@ def _least_harmful_relief(
 ) -> Relief | None:
     """Return the least harmful way in which a checkpoint frees enough space; None if there is none.
 
-    If the cluster `archives` its WAL, unarchived segments are only removed if the archived segments are not
-    enough. That leaves a gap in the archive, so it requires the position of every replica: an unknown
-    position may be the only reason why they are not enough.
+    If the cluster `archives` its WAL, first try to keep the unarchived segments. Removing them too leaves a
+    gap in the archive, so they are listed to be `saved` first. That is tried only if every replica's position
+    is known (`retention.complete`): otherwise a slot may just be retaining more than is needed. `running`
+    says whether the primary's server is up.
     """
-    choices = []
+    choices = []  # the values of `keep_unarchived` to try, in order
     if archives:
         choices.append(True)
     if not archives or retention.complete:
@@ -248,14 +250,17 @@ def required_retention(
     """Return which WAL of the primary `member` its replicas still need, or a text that says why it is
     unknown.
 
-    The replicas in `without` are given up: no WAL is kept for them, and their slots are to be dropped.
+    A replica's slot can be advanced to the replica's real position. For replicas without a slot, a number of
+    segments is kept. The replicas in `without` are given up: no WAL is kept for them, and their slots are to
+    be dropped.
     """
     if not isinstance(evidence.inventory, Known):
         return "not all members are known"
     slot_positions = {
         slot.name: slot.restart for slot in wal.facts.slots if not slot.logical and slot.restart is not None
     }
-    # the operator drops the slot of a former member, but only on a server that runs
+    # The operator cannot drop the slots of former members while the server is down. Nobody needs their
+    # WAL, so they are advanced to the end.
     unowned_slots = slot_positions.keys() - {_slot_of(evidence, other.name) for other in evidence.members}
     operator_prefix = _slot_of(evidence, member.name).rstrip(digits)
     advance_to = {name: wal.end for name in sorted(unowned_slots) if name.rstrip(digits) == operator_prefix}
@@ -307,7 +312,7 @@ def _describe_retention(wal: _PrimaryWal, retention: Retention) -> str:
     oldest_restart, slot = min(_slot_restarts(wal, retention), default=(wal.end, ""))
     numbers = [segment_number(name, wal.segment_bytes) for name in wal.facts.segments]
     kept_bytes = wal.segment_bytes * sum(wal.last - retention.keep <= number < wal.last for number in numbers)
-    # a replica that connects after its WAL was removed sets its slot back to there
+    # At most the WAL that exists: a replica that reconnects can set its slot back to WAL that is gone.
     slot_bytes = min(wal.end - oldest_restart, wal.segment_bytes * len(numbers))
     if kept_bytes > max(slot_bytes, wal.segment_bytes):
         return f"{rounded_size(kept_bytes)} of WAL is kept for {retention.keep_for}"

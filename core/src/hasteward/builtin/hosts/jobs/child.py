@@ -41,7 +41,11 @@ _POLL_SECONDS = 0.2
 
 
 def pickle_job(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
-    """Pickle a job and its context for a child process; None if a plugin's request cannot be pickled."""
+    """Pickle a job for a child process; return None if a plugin's request cannot be pickled.
+
+    The job's callbacks are left out, because only the parent calls them. The child also gets the settings of
+    the `outer` run, to which the job belongs.
+    """
     bare = replace(job, hooks=None, explain=None, reason_to_skip=None)
     world = outer.world
     try:
@@ -51,7 +55,7 @@ def pickle_job(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
 
 
 def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Callable[[], bool]) -> Envelope:
-    """Run a pickled job in a child process, and return its answer.
+    """Run the pickled job `order` in a child process, and return its answer.
 
     The child is stopped after `seconds` or when `stop` returns True, and killed if its cleanup takes too
     long. Its calls of `emit`, `hide` and `detail` go to `reporter`. Raises RunFailed if it times out or gives
@@ -98,8 +102,9 @@ def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Ca
 
 
 def _is_inherited(descriptor: int) -> bool:
-    """Whether this process inherited the descriptor. The child needs it: a password file may be
-    ``/dev/fd/3``.
+    """Return whether this process has inherited the file descriptor, which its child then needs too.
+
+    For example, the user may have given ``/dev/fd/3`` as a password file.
     """
     with contextlib.suppress(OSError):
         return os.get_inheritable(descriptor)
@@ -165,6 +170,7 @@ def _main() -> None:
     try:
         send(answer)
     except (pickle.PicklingError, AttributeError, TypeError):
+        # The data of a plugin's command may not be picklable. The exit status and errors still are.
         send(replace(answer, data=None))
 
 

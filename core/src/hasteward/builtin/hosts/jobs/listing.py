@@ -107,6 +107,7 @@ def _text(data: ScheduledJobs, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
+    """Return the work of ``get jobs``. An unreadable configuration file is not shown as "no jobs"."""
     inputs.warn_of_unread_file()
     jobs = ScheduledJobs(scheduled_jobs(inputs), inputs.execution.clock.now())
     if inputs.settings.file.unread:

@@ -41,7 +41,7 @@ _SHORT_WAIT_SECONDS = 0.2
 
 @dataclass(frozen=True, slots=True)
 class Shared:
-    """What several runs of one process share. `ended` is called for each job and cluster."""
+    """What the overlapping runs of ``serve --local`` share. `ended` is called with each job's answer."""
 
     scheduler: Scheduler
     locks: JobLocks
@@ -66,7 +66,12 @@ class JobsRequest:
     alarm: Alarm | None = None
 
     def perform(self, run: Execution) -> JobsData:
-        """Run each job as a run of its own, with its own id. An interruption ends all of them."""
+        """Run the jobs in order, and return their results. An interruption ends all of them.
+
+        `jobs` has an entry for each cluster and repository, and entries with the same name run together. A
+        job that another process has locked fails. A dry run leaves out the commands that have no plan to
+        show.
+        """
         run_pending_hooks(run)
         runner = _JobRunner(self, run)
         watching = self.alarm.watching() if self.alarm else nullcontext()
@@ -98,7 +103,8 @@ class JobsRequest:
                     stack.enter_context(locks.held(name))
                 except Refused as error:
                     if not refused:
-                        # the other run may be locking its jobs right now; wait, so that it gets all of them
+                        # The other run may have started at the same moment. Let it lock its remaining
+                        # jobs first, so that the two runs do not split the jobs between them.
                         run.clock.sleep(_SHORT_WAIT_SECONDS)
                     refused[name] = error
             if refused and len(refused) == len(names):
@@ -112,6 +118,7 @@ class _JobRunner:
     """
 
     def __init__(self, request: JobsRequest, run: Execution) -> None:
+        """Prepare to run the request's jobs. Under ``serve --local``, all runs share one stop event."""
         self._request = request
         self._run = run
         self._jobs = request.jobs
@@ -163,7 +170,7 @@ class _JobRunner:
         remaining = []
         for index in indexes:
             job = self._jobs[index]
-            # a mistake in the job must show before this machine has to take over
+            # A misconfigured job is never skipped: it should fail now, not first after a failover.
             is_valid = not isinstance(job.request, HastewardError)
             reason = job.reason_to_skip() if job.reason_to_skip and is_valid else None
             if not reason:
@@ -199,8 +206,11 @@ class _JobRunner:
             outer.warn("hook.failed", f"{job.name}: {failure.message}")
 
     def _run_clusters(self, indexes: Sequence[int]) -> None:
-        """Run a job for its clusters, one by one, unless parallelism, a timeout or `serve` needs the
-        scheduler.
+        """Run one job for each of its clusters.
+
+        Normally they run one by one in this process. They go through the scheduler, and so into child
+        processes, if several run at once, if a timeout must be able to stop them, or if ``serve --local``
+        shares its scheduler with this run (`request.shared`).
         """
         request = self._request
         limits = self._jobs[indexes[0]].limits
@@ -269,7 +279,10 @@ class _JobRunner:
             wait()
 
     def _run_in_process(self, job: Job, reporter: _JobReporter | None = None) -> Envelope:
-        """Run the job in this process and return its answer. A caller with a `reporter` has announced it."""
+        """Run the job in this process and return its answer.
+
+        The start of the job is logged here, unless the caller has done that and passes its own `reporter`.
+        """
         outer = self._run
         if reporter is None:
             outer.recorder.emit(PhaseStarted("job", str(job)))
@@ -296,8 +309,8 @@ class _JobRunner:
         try:
             return run_in_child(order, reporter, job.limits.timeout, self._stopping.is_set)
         except Exception as error:  # noqa: BLE001  the outermost frame of this thread
-            run_pending_hooks(outer)
-            # not by a run of its own: observers have heard of this job in the child
+            run_pending_hooks(outer)  # a killed backup has not run its `after_backup` program
+            # Build the answer directly. A new run would announce the job to the observers a second time.
             failure = as_hasteward_error(error)
             return envelope(
                 command=job.command,
@@ -311,7 +324,11 @@ class _JobRunner:
             )
 
     def _finish(self, index: int, answer: Envelope, *, remember: bool = True) -> None:
-        """Store a job's answer. Unless it was interrupted, add it to its history and call `Shared.ended`."""
+        """Store a job's answer, record it in the job's history, and report it to ``serve --local``.
+
+        An interrupted job is neither recorded nor reported, so that it stays due. Without `remember`, the
+        history is left alone too.
+        """
         job = self._jobs[index]
         outer = self._run
         self._answers[index] = answer
@@ -336,7 +353,7 @@ class _JobRunner:
                     skipped=why_skipped(answer),
                 )
             except DependencyError as error:
-                if outer.asked_by:  # a run by hand needs no memory
+                if outer.asked_by:  # only scheduled runs depend on the history
                     outer.warn(error.code, f"{error.message}; so jobs are due again although they have run")
         if self._request.shared and not was_interrupted:
             self._request.shared.ended(job, answer)
@@ -344,9 +361,10 @@ class _JobRunner:
 
 @dataclass(frozen=True, slots=True)
 class _JobReporter:
-    """Forwards the events of a job. Its name is added to warnings, because the answer lists those of all
-    jobs. Side by side with others, every line names the cluster, and the bytes of all are added up.
-    Dumps have a total once each has given its estimate.
+    """A reporter that forwards the events of one job and cluster to the outer run.
+
+    Clusters that run in parallel share `transferred` and `estimates`: the bytes done and expected, by
+    `index`. From these, one progress bar is shown for all of them.
     """
 
     recorder: Recorder
@@ -364,6 +382,7 @@ class _JobReporter:
         if self.transferred is not None and len(self.transferred) > 1:
             if isinstance(event, Progress):
                 self.transferred[self.index] = max(event.done, self.transferred[self.index])
+                # `event.about` is a dump's estimated size. There is a total once every dump has given one.
                 if event.about is not None and self.job.command == "backup":
                     self.estimates[self.index] = event.about
                 total = sum(self.estimates.values()) if len(self.estimates) == len(self.transferred) else None

@@ -66,14 +66,17 @@ class Job:
         return getattr(self.request, "cluster", None)
 
     def start(self, world: World, reporter: Reporter, *, asked_by: str, dry_run: bool = False) -> Envelope:
-        """Run the job as a run of its own and return its answer. Configuring a job confirms its plan."""
+        """Run the job as an inner run of ``hasteward run``, and return its answer.
+
+        Nobody is asked for confirmation: by configuring the job, the user has agreed to its plan.
+        """
         agreed = Confirmation(dry_run=dry_run, agreed=True)
         return run(
             self, world=world, confirmation=agreed, reporter=reporter, part_of="run", asked_by=asked_by
         ).answer()
 
     def perform(self, run: Execution) -> Any:
-        """Carry out the request, or raise its error."""
+        """Carry out the job's request. If the request could not be built, raise that error now."""
         if isinstance(self.request, HastewardError):
             raise self.request
         return run.perform(self.request)
@@ -154,7 +157,7 @@ class JobsData(Result):
 
     @property
     def run_parts(self) -> tuple[RunPart, ...]:
-        """A notification part for each job that ran to its end. An interrupted job is still to be done."""
+        """A notification part for each job that has finished, and was neither skipped nor interrupted."""
         return tuple(
             RunPart(job.key or str(job), str(job), code_of(job.answer), (str(job), *job.explanation))
             for job in self.jobs

@@ -1,4 +1,4 @@
-"""Decide by the operator's queue when a job may start for a cluster."""
+"""Start the jobs of this machine in threads, by the same queue rules as in the Kubernetes operator."""
 
 from __future__ import annotations
 
@@ -20,25 +20,31 @@ if TYPE_CHECKING:
 
 
 class Scheduler:
-    """Starts jobs in threads, at most `limit` at a time, in the order and with the exclusions of the
-    operator. `watch` is called with the queue after each change.
-    """
+    """Runs jobs in threads. Its `Queue` decides their order, and which of them must not run together."""
 
-    def __init__(self, limit: int, clock: Clock, watch: Callable[[Queue], None] = lambda _: None) -> None:
+    def __init__(
+        self, limit: int, clock: Clock, on_queue_change: Callable[[Queue], None] = lambda _: None
+    ) -> None:
+        """Create a scheduler that runs at most `limit` jobs at a time.
+
+        `on_queue_change` is called whenever a job is submitted or ends, to update the metrics of the queue.
+        """
         self.queue = Queue(limit)
         #: set to end all jobs, and start no more
         self.stopping = threading.Event()
         self._clock = clock
-        self._watch = watch
+        self._on_queue_change = on_queue_change
         self._lock = threading.Lock()
+        #: for each waiting task, the function that runs its job
         self._actions: dict[Task, Callable[[], None]] = {}
+        #: makes each task unique
         self._numbers = itertools.count()
 
     def submit(self, job: Job, due: datetime, act: Callable[[], None]) -> None:
         """Queue the job. `act` is called in a thread of its own when it is the job's turn."""
         cluster = job.cluster.cluster if isinstance(job.cluster, ClusterRequest) else None
         with self._lock:
-            # a series of its own: two jobs may back up one cluster into one repository
+            # The number keeps the queue from merging two jobs that back up one cluster into one repository.
             task = Task(kind_of(job.command), due, cluster, job.repository_name, f"#{next(self._numbers)}")
             self._actions[task] = act
             self.queue.put(task)
@@ -49,7 +55,7 @@ class Scheduler:
         for task in self.queue.start(self._clock.now()):
             act = self._actions.pop(task)
             threading.Thread(target=self._run_task, args=(task, act), name=task.name, daemon=True).start()
-        self._watch(self.queue)
+        self._on_queue_change(self.queue)
 
     def _run_task(self, task: Task, act: Callable[[], None]) -> None:
         """Run a task, then free its place in the queue and start the tasks that waited for it."""
@@ -57,6 +63,7 @@ class Scheduler:
             act()
         finally:
             with self._lock:
-                # retries outlast this process, so they are in the job's history and not in the queue
+                # Always report success, so that the queue plans no retry. Retries are planned in the job's
+                # history instead, which outlasts this process.
                 self.queue.ended(task, Outcome(ExitCode.OK, task.due, self._clock.now()))
                 self._start_ready_tasks()

@@ -25,7 +25,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 
-#: who has asked for a run that was due
+#: the value of `asked_by` for a run that was started by its schedule, not by a person
 SCHEDULE = "schedule"
 
 
@@ -42,7 +42,7 @@ def work(inputs: Inputs) -> Work:
     try:
         file = Jobs(inputs)
         if not file.names:
-            # the run fails below, and its message also says which backups have stopped
+            # Without jobs, `planned` raises. Let that notification also say which backups have stopped.
             run.status_parts = partial(host_parts, inputs, file, is_idle=True)
             run.standing = partial(standing_keys, file)
         planned = file.planned(only)
@@ -55,7 +55,7 @@ def work(inputs: Inputs) -> Work:
         locks = JobLocks(run.world.host(), file.path)
         if by_schedule:
             planned = select_due_jobs(planned, run.begun, dry_run=run.dry_run, run=run)
-            # the hooks of this run could take away what another run works with
+            # Do nothing while another run is active: our hooks could unmount what it still uses.
             if planned and any(map(locks.is_taken, file.names)):
                 planned = []
         elif settings.flag("failed"):
@@ -71,7 +71,11 @@ def work(inputs: Inputs) -> Work:
 
 
 def _begin(inputs: Inputs) -> None:
-    """Begin the run, with its hooks and observers, and let the alarm know that they will report its end."""
+    """Begin the run, which starts its hooks and observers.
+
+    The timer's alarm is a watchdog for runs that fail without notifying anybody. It is informed that the
+    observers will report the end of this run.
+    """
     inputs.execution.begin()
     if alarm := alarm_of(inputs.settings):
         alarm.set_observed()
@@ -97,11 +101,14 @@ def _require_any_free(inputs: Inputs, locks: JobLocks, planned: Sequence[Planned
 def select_due_jobs(
     planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False, run: Execution | None = None
 ) -> list[PlannedJob]:
-    """Return the jobs that are due.
+    """Return the jobs that are due, in the order in which to run them.
 
-    Of the jobs that were killed again, only the longest waiting runs, and last, so that it takes no other
-    job with it. With a `run` to ask the servers, a promoted member also makes up for skipped backups.
-    Raises DependencyError if the history cannot be written, because the jobs would then stay due for ever.
+    A job whose process keeps getting killed may take the whole run down with it. So only one such job is
+    selected, the one that has waited longest, and it runs last.
+
+    If `run` is given, it is used to ask the servers for their role: a backup that this machine skipped as a
+    standby is due as soon as it is the primary. Raises DependencyError if the history cannot be written,
+    because the jobs would then stay due for ever.
     """
     due_jobs = []
     killed_again = []
@@ -127,9 +134,10 @@ def select_due_jobs(
 
 
 def _owes_skipped_backup(entry: PlannedJob, last: JobAttempt | None, run: Execution | None) -> bool:
-    """Whether this machine skipped the last backup, and has been promoted since.
+    """Return whether this machine skipped the last backup as a standby, and has been promoted since.
 
     Around a failover every member may skip a backup, so the new primary does not wait for the next one.
+    Without a `run`, the server cannot be asked for its role, and the answer is False.
     """
     if run is None or last is None or not last.skipped:
         return False
@@ -160,8 +168,10 @@ def work_on(
     by_schedule: bool,
     shared: Shared | None = None,
 ) -> Work:
-    """Begin the run of `inputs`, unless nothing is planned, and return the work that runs the planned
-    jobs.
+    """Begin a run for the `planned` jobs, and return the work that carries them out.
+
+    If nothing is planned, no run begins, so no hook runs. `by_schedule` says that the jobs were selected
+    because they are due. `shared` is given by ``serve --local``, whose runs overlap.
     """
     settings = inputs.settings
     run = inputs.execution
@@ -177,11 +187,14 @@ def work_on(
         raise
     except HastewardError as error:
         if not isinstance(error, Refused) and alarm_of(settings):
-            raise  # nobody was notified; stay due, or the alarm would take the next idle run for recovery
+            # No observer has reported this error, so the timer's alarm will. The jobs must stay due:
+            # otherwise the next run would succeed with nothing to do, and look like a recovery.
+            raise
         if by_schedule and not run.dry_run:
             _record_failed_start(planned, error, run)
         raise
     views = [file.make_runnable(entry, inputs, by_schedule=by_schedule) for entry in planned]
+    # When the run ends, these callbacks supply the content of its notifications.
     run.parts_within = partial(job_parts, inputs, file, list(zip(planned, views, strict=True)))
     run.standing = partial(standing_keys, file)
     run.status_parts = partial(host_parts, inputs, file, is_idle=False)

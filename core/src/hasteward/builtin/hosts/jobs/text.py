@@ -78,8 +78,11 @@ def _is_well(answer: Envelope) -> bool:
 def explanation(
     text: Text, complete: Callable[[str], str], keys: Mapping[str, str], again: str, answer: Envelope
 ) -> list[str]:
-    """Return lines that explain a job's failure. If they name no next command, add the retry command
-    `again`.
+    """Return the lines that explain a job's failure in a notification, with a command to run next.
+
+    `again`, the command that retries the job, is suggested if the output names no other command. `text`
+    formats the answer, `complete` adds the job's flags to suggested commands, and `keys` maps each flag to
+    its key in the configuration file.
     """
     lines = _answer_lines(text, complete, keys, answer, Paint())
     has_next = any(line.lstrip().startswith("next: ") for line in lines)
@@ -89,8 +92,10 @@ def explanation(
 def _answer_lines(
     text: Text, complete: Callable[[str], str], keys: Mapping[str, str], answer: Envelope, paint: Paint
 ) -> list[str]:
-    """Return the indented output of a job's command, or its errors if it has no data, with pasteable
-    commands.
+    """Return the indented output of a job's command, or its errors if the answer has no data.
+
+    `text` formats the data, and `complete` adds the job's flags to suggested commands. For a flag that a hint
+    mentions, a further hint names its key in the configuration file, from `keys`.
     """
     lines = _error_lines(answer, paint) if answer.data is None else text(answer.data, paint)
     indented = [f"  {complete_line(line, complete)}" for line in lines]
@@ -98,7 +103,11 @@ def _answer_lines(
 
 
 def key_hints(lines: Iterable[str], keys: Mapping[str, str]) -> list[str]:
-    """Return, for each flag that a hint in `lines` mentions, a hint that names its key in the job's table."""
+    """Return a further hint for each flag that the hints in `lines` recommend.
+
+    A job takes no flags, so the user has to know the matching key of ``[jobs.NAME]``. `keys` maps flags to
+    these keys.
+    """
     hints = " ".join(line for line in lines if line.lstrip().startswith("hint: "))
     flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
     return [f"hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]

@@ -39,11 +39,13 @@ class Gauges:
     def __init__(self, clock: Clock) -> None:
         self._metrics = Metrics(clock)
         self.registry = self._metrics.registry
+        #: the clusters and repositories that have gauges now
         self._subjects: set[Subject] = set()
-        #: when the repositories were read and what they showed, and when they are read again; None is at once
+        #: when the repositories were last read, and what they showed
         self._last_reading: tuple[datetime, Sequence[Evidence]] = clock.now(), ()
+        #: when they are read again; None means at once
         self._next_reading: datetime | None = None
-        self._reader = threading.Thread()
+        self._reader = threading.Thread()  # a placeholder until the first reading; never started
 
     def read_repositories(self, inputs: Inputs, now: datetime) -> None:
         """Start a background reading of the repositories if a job has ended or an hour has passed.
@@ -95,14 +97,15 @@ class Gauges:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=at)
 
     def update(self, file: Jobs, planned: Sequence[PlannedJob], busy: Collection[str], now: datetime) -> None:
-        """Set the gauges of all clusters and repositories, from the jobs' history and the last reading.
+        """Set the gauges that say which clusters and repositories need attention.
 
-        A job's history counts like the operator's record of a promise. `busy` has the keys of unfinished
-        jobs.
+        There are two sources: the jobs' history, which is always current, and the last reading of the
+        repositories, which may be an hour old. The history is converted to the operator's `PromiseRecord`, so
+        that the same rules decide what is late. `busy` has the keys of the queued and running jobs.
         """
         facts: defaultdict[Subject, list[Fact]] = defaultdict(list)
         read_at, stored = self._last_reading
-        # the subjects whose backups the history knows better than that reading of the repositories
+        # the clusters for which that reading may be outdated: a backup is due, or was made since
         changing: set[Subject] = set()
         for entry in planned:
             subject = _subject_of(entry, file)
@@ -110,7 +113,7 @@ class Gauges:
             last = JobHistory(entry.key).last() or JobAttempt(now, ExitCode.OK)
             due = next_time(entry.job.schedule, last, now)
             if due and last.failing_since:
-                due = last.failing_since
+                due = last.failing_since  # a failing job is overdue since its first failure
             record = PromiseRecord(due, queued=due if entry.key in busy else None, error=last.error)
             facts[subject].append(Promised(Promise(kind, entry.repository), record, "hasteward get jobs"))
             if last.skipped:
@@ -120,7 +123,8 @@ class Gauges:
             if isinstance(subject, ClusterRef):
                 self._set_last_success(subject, entry, last.succeeded)
         for known in stored:
-            facts[known.subject] += _beyond_history(known.facts, is_current=known.subject not in changing)
+            is_current = known.subject not in changing
+            facts[known.subject] += _repository_facts_to_publish(known.facts, is_reading_current=is_current)
         self._publish(facts, now)
 
     def _set_last_success(self, cluster: ClusterRef, entry: PlannedJob, time: datetime | None) -> None:
@@ -131,6 +135,7 @@ class Gauges:
         elif entry.job.command == "verify":
             times["verified"] = time
         elif entry.job.command == "backup":
+            # A backup without a repository is a native one, which the database's operator stores.
             times["proven" if entry.repository else "native"] = time
         self._metrics.set_times(cluster, **times)
 
@@ -159,13 +164,17 @@ def _subject_of(entry: PlannedJob, file: Jobs) -> Subject:
     return entry.repository
 
 
-def _beyond_history(facts: Sequence[Fact], *, is_current: bool) -> Iterator[Fact]:
-    """Yield the facts from a reading of the repositories that the jobs' history does not supply.
+def _repository_facts_to_publish(facts: Sequence[Fact], *, is_reading_current: bool) -> Iterator[Fact]:
+    """Yield the facts from the hourly reading of the repositories that the gauges use, such as gaps.
 
-    The history shows what has failed or is late, but not that a backup has been removed since. So a backup's
-    due time is kept too, if the reading `is_current`.
+    Failures and due times are left out, because the gauges get fresher ones from the jobs' history.
+    `is_reading_current` means that no backup is due, and none was made since the reading.
     """
     for fact in facts:
-        is_of_backup = isinstance(fact, Scheduled) and fact.command == TaskKind.BACKUP
-        if (is_of_backup and is_current) or not isinstance(fact, FailedRun | Scheduled):
+        if isinstance(fact, Scheduled):
+            # One exception: if somebody has deleted the last backup, the history still shows a success.
+            # Only the due time from the repository then reveals that the backup is late.
+            if fact.command == TaskKind.BACKUP and is_reading_current:
+                yield fact
+        elif not isinstance(fact, FailedRun):
             yield fact

@@ -84,6 +84,10 @@ class _Service:
     """Reads the file, and starts a thread for each run."""
 
     def __init__(self, settings: Settings, run: Execution) -> None:
+        """Load the configuration file, and set up the scheduler, locks and metrics that all runs share.
+
+        The flags --config, --log-format and --verbose of ``serve`` are passed on to every run.
+        """
         self._run = run
         self._world = replace(run.world, loaded=run.plugins)
         self._catalog = Catalog(lambda: run.plugins)
@@ -97,10 +101,11 @@ class _Service:
         }
         self._load_file()
         self.gauges = Gauges(run.clock)
-        scheduler = Scheduler(1, run.clock, self.gauges.queue)
+        # Each `_step` replaces this limit with the setting `parallel`.
+        scheduler = Scheduler(limit=1, clock=run.clock, on_queue_change=self.gauges.queue)
         self._shared = Shared(scheduler, JobLocks(run.world.host(), self._file.path), self._job_ended)
         self._runs: dict[threading.Thread, _ActiveRun] = {}
-        self._reminder = threading.Thread()
+        self._reminder = threading.Thread()  # a placeholder until the first reminder; never started
 
     def serve(self, *, measured: bool) -> None:
         """Start due jobs, sleep and reload the file, for ever. If `measured`, also read repositories for
@@ -139,7 +144,8 @@ class _Service:
     def _reload_file(self) -> None:
         """Reload the configuration file, and keep the old jobs if it has become invalid.
 
-        A new error is reported by a run that fails with it; after that, a reminder is sent each week.
+        Only runs trigger hooks and notifications. So for each new error, a run is started that does nothing
+        but fail with it.
         """
         try:
             self._load_file()
@@ -210,7 +216,7 @@ class _Service:
         session = Session("run", self._settings, arguments={}, world=self._world)
         run = session.execution
         run.asked_by = SCHEDULE
-        run.recorder.keep_last(100_000)
+        run.recorder.keep_last(100_000)  # limits the events that are kept in memory
 
         def act() -> tuple[Any, ExitCode]:
             data = run.perform(work(session).request)

@@ -14,9 +14,10 @@ from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 
 
 def schedule_of(job: Table, own: Resolved | None, top: Settings, now: datetime) -> Schedule | None:
-    """Return the job's `own` schedule or the default; None for ``never``. Raises InvalidInput, with the line.
+    """Return the job's `own` schedule, or else the default from the `top` of the file; None for ``never``.
 
-    ``H`` is derived from the host's name alone: hosts are spread, and equal schedules of a host coincide.
+    An ``H`` in a cron field stands for a hash of the host's name. So hosts start at different times, while
+    jobs of one host with the same schedule start together. Raises InvalidInput, which names the line.
     """
     given = own or top.resolved("default_schedule")
     if str(given.value).lower() == NEVER:
@@ -49,6 +50,7 @@ def _zone(top: Settings, now: datetime) -> str:
         return name or UTC_ZONE
     # a container may have the zone of its host without its name; the offset of today is then all we know
     hours = int(offset[:3])
+    # The names of these zones have the opposite sign: Etc/GMT-1 is UTC+1.
     return f"Etc/GMT{-hours:+d}" if hours else UTC_ZONE
 
 
@@ -58,5 +60,5 @@ def _place(given: Resolved, top: Settings) -> str:
     spelled = given.origin is Origin.FILE and name in top.file.text
     try:
         return top.file.at(name) if spelled else f"{name} ({given.place})"
-    except KeyError:  # written with a dash
+    except KeyError:  # the file spells the key with a dash, so its line is not found
         return f"{name} ({given.place})"

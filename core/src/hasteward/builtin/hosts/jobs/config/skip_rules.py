@@ -16,9 +16,10 @@ if TYPE_CHECKING:
 
 
 def reason_to_skip(clusters: Sequence[Settings | Table], run: Execution) -> str | None:
-    """Return why this machine skips a job on these clusters, or None to run it.
+    """Return why this machine leaves a job to another one, as a standby does; None to run the job.
 
-    A job on a repository, such as a prune, is skipped only if all of its clusters are.
+    A job on several clusters, such as a prune, is skipped only if all of them are. Each cluster is given by
+    its resolved settings, or by its table in the configuration file.
     """
     reasons = []
     try:
@@ -35,7 +36,10 @@ def reason_to_skip(clusters: Sequence[Settings | Table], run: Execution) -> str 
 
 
 def has_taken_over(cluster: Settings, run: Execution) -> bool:
-    """Return whether a cluster that was skipped is known to be this machine's, as after a promotion."""
+    """Return whether this machine no longer has a reason to skip the cluster's jobs, as after a promotion.
+
+    If the server cannot be asked, the answer is False.
+    """
     try:
         return not _ask_engine(Inputs(cluster, run))
     except Exception as error:  # noqa: BLE001  a standby may be down between its jobs

@@ -150,8 +150,8 @@ class Jobs:
     def covering(self, job: Table, location: str) -> tuple[Settings, tuple[ClusterRef, ...]] | None:
         """Return a job's settings and clusters if it works on the repository at `location`, otherwise None.
 
-        No clusters means all clusters. A job that gets its repository from another environment may work on
-        any.
+        An empty tuple means all clusters. If the file does not name the job's repository, the job gets it
+        from environment variables that are not visible here, and is assumed to work on this one.
         """
         parsed, settings = self._parse_job(job)
         locations = {
@@ -164,7 +164,9 @@ class Jobs:
             return settings, ()
         try:
             return settings, tuple(self.refs(self._clusters_of(job)))
-        except InvalidInput:  # as a container that is gone, or a namespace from another kubeconfig
+        except InvalidInput:
+            # A cluster cannot be identified: its container is gone, or its namespace is in another
+            # kubeconfig. Assume that the job covers all clusters.
             return settings, ()
 
     def _required(self, table: Table, setting: Setting) -> str:
@@ -182,11 +184,13 @@ class Jobs:
         """
         job, settings = self._parse_job(table)
         verb = job.verb
+        # NAME is the setting --cluster. A command without it gets no clusters.
         clusters = self._clusters_of(table) if NAME in verb.settings and not job.all_clusters else []
         groups = [[cluster] for cluster in clusters] if verb.about_cluster else [clusters]
         repositories = self._repositories_of(table, settings) if verb.opens_repository(settings) else [None]
         if job.verifies_natively and (self._repositories or "repositories" in table.values):
-            # logs may be replayed onto a dump, but one recovery tests them
+            # A native verify may need a dump onto which it replays the archived logs. One recovery is
+            # enough to test the logs, so only the first repository is used.
             repositories = self._repositories_of(table, settings)[:1]
         for group in groups:
             for repository in repositories:
@@ -205,8 +209,9 @@ class Jobs:
                 f"set command to one of {', '.join(job_commands)}",
                 "config.unknown_name",
             )
+        # The allowed keys that are not settings. "clusters" needs a command that has --cluster (NAME).
         referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
-        # a plugin's command keeps an option that has the name of one of the job's own keys
+        # If a command's option has the name of a job's own key, the option wins, except for "schedule".
         known = JOB_SETTINGS | self._options(command, verb) | {"schedule": JOB_SETTINGS["schedule"]}
         job = self._build_job(table, command, verb, table.resolved(known, referring))
         settings = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
@@ -268,7 +273,11 @@ class Jobs:
         return clusters
 
     def _repositories_of(self, job: Table, settings: Settings) -> Sequence[Table]:
-        """Return the repositories that the job names, else the default one, else all but a copy's targets."""
+        """Return the tables of the repositories that a job works on.
+
+        These are the repositories that the job names, else the default at the top of the file, else all
+        repositories except the targets of a copy. A table without a name stands for the top of the file.
+        """
         named = job.named("repositories", self._repositories)
         if named is not None:
             return named
@@ -298,7 +307,8 @@ class Jobs:
             self._file,
             self._catalog.engine_options(job.command),
         )
-        # without the cluster's table, which may set another `context`
+        # The repository is also resolved on its own, because its Secret may be in another Kubernetes
+        # `context` than the cluster.
         settings.of_repository = resolve_job(REPOSITORY, of_repository, os.environ, self._file)
         names = [table.name or settings.text("cluster") for table in clusters]
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
@@ -315,7 +325,8 @@ class Jobs:
         """
         job = planned.job
         run = inputs.execution
-        # the default schedule says nothing about a run that cron starts at times of its own
+        # A backup records its schedule only if that is really followed: the job runs because it is due,
+        # or the user has set the schedule. Otherwise a crontab may start it at quite different times.
         settings = _with_schedule(planned, is_kept=by_schedule or job.scheduled)
         request: Request | HastewardError
         refs: tuple[ClusterRef, ...] = ()
@@ -340,6 +351,7 @@ class Jobs:
             return complete_command(inputs.settings, complete_command(settings, command))
 
         hooks = None
+        # MARK is set if a hook has started this process. Running hooks again could recurse.
         if job.programs and MARK not in os.environ:
             hooks = HookPrograms(
                 job.programs, [job.command], job.hook_seconds, os.environ, run.recorder.detail, job.name
@@ -370,14 +382,19 @@ class Jobs:
         return planned.clusters or self._all_clusters()
 
     def selection_of(self, planned: PlannedJob) -> str:
-        """Return the `selection` tag of the snapshots of a backup job. No server is asked."""
+        """Return the `selection` tag that a backup job gives its snapshots, by which they can be found.
+
+        The tag says which databases or paths are saved. It follows from the settings, so no server is asked.
+        """
         settings = planned.settings
         layout = self._run.plugins.engine(settings.text("engine")).layout(settings.options())
         return layout.tag(Inputs(settings, self._run).selection())
 
     def _each_series(self, verify: PlannedJob, request: Request) -> Request:
-        """Extend a verify job's request to every series that the backup jobs save, unless it names a
-        snapshot.
+        """Extend a verify job's request, so that it tests the latest backup of every backup job.
+
+        Backup jobs that select different data of a cluster make separate series, and "latest" alone would
+        test only one of them. A request for a certain snapshot or member is returned unchanged.
         """
         from hasteward.builtin.verify.request import VerifyRequest
         from hasteward.builtin.verify.series import VerifyEachSeries
@@ -385,9 +402,9 @@ class Jobs:
         if not isinstance(request, VerifyRequest) or (request.snapshot, request.instance) != ("latest", None):
             return request
         backups = [backup for backup in self._backup_jobs if backup.cluster == verify.cluster]
-        # a repository that none of them writes to has their copies
+        # If no backup job writes to this repository, it holds copies, so all backup jobs count.
         backups = [backup for backup in backups if backup.repository == verify.repository] or backups
-        scheduled = {}
+        scheduled = {}  # by selection tag, the engine options with which that series is saved
         only = None
         for backup in backups:
             shared = backup.job.options.keys() & request.cluster.options.keys()
@@ -436,7 +453,8 @@ class Jobs:
 def _with_schedule(planned: PlannedJob, *, is_kept: bool) -> Settings:
     """Return the job's settings with its name and schedule, which a backup records in its tags.
 
-    From them, other machines can tell when a backup is late. The schedule is left out unless it `is_kept`.
+    From them, other machines can tell when a backup is late. `is_kept` says that the job really runs by this
+    schedule; otherwise only the name is recorded. Commands that record nothing are unaffected.
     """
     job = planned.job
     settings = planned.settings

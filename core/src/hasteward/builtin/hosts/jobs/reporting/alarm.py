@@ -13,7 +13,11 @@ from hasteward.domain.errors import HastewardError
 
 
 def update_alarm(alarm: Alarm, settings: Settings, planned: Sequence[PlannedJob]) -> None:
-    """Give the alarm the scheduled jobs and the addresses to notify. On failure it keeps the old ones."""
+    """Store the scheduled jobs and the addresses to notify for the timer's alarm.
+
+    The alarm is a script that notifies people if hasteward itself cannot run. It cannot read the
+    configuration file, so it needs this copy. If the update fails, it keeps the old values.
+    """
     scheduled = (entry for entry in planned if entry.job.schedule)
     # ImportError and AttributeError: a broken or changed apprise must not stop the jobs
     with suppress(OSError, HastewardError, ImportError, AttributeError):
@@ -22,7 +26,10 @@ def update_alarm(alarm: Alarm, settings: Settings, planned: Sequence[PlannedJob]
 
 
 def alarm_of(settings: Settings) -> Alarm | None:
-    """Return the alarm that watches this run; None unless it is a real ``--due`` run of the timer's file."""
+    """Return the timer's alarm, a script that reports runs that die, if it watches this run; else None.
+
+    It watches only ``run --due`` on the configuration file for which the timer was installed, and no dry run.
+    """
     if not settings.flag("due") or settings.flag("dry_run"):
         return None
     alarm = Alarm.own()

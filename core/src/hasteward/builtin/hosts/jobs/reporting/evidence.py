@@ -42,9 +42,11 @@ class JobRecord:
 
     @property
     def done(self) -> datetime | None:
-        """When the job was last done on this machine; None if never, or if its last run lies in the future.
+        """When the job last counted as done on this machine, from which its next due time follows.
 
-        That is the start of the last successful run, or its end if later runs have failed or were skipped.
+        That is the start of the last attempt if it succeeded or saved a backup with a gap, otherwise the time
+        of the last success. A skipped attempt counts as done, unless the repository can show whether another
+        machine has done the job. None if the job was never done, or the clock has been set back since.
         """
         last = self.last
         if last is None or last.begun > self.now + PATIENCE:
@@ -68,8 +70,8 @@ class JobRecord:
     def scheduled(self, *times: datetime | None, took: timedelta = timedelta()) -> Iterator[Scheduled]:
         """Yield the fact that says when the job is due again; nothing if it only runs by hand.
 
-        `times` are when it is known to have been done; the latest counts. The longer it `took`, the longer it
-        may be overdue before it is late.
+        `times` are when it is known to have been done; the latest counts, unless it lies in the future.
+        `took` is its last duration: a slow job gets more `patience` before it is reported as late.
         """
         job = self.planned.job
         last = self.last
@@ -77,7 +79,7 @@ class JobRecord:
             return
         done = max((time for time in times if time and time <= self.now + PATIENCE), default=None)
         if last and last.succeeded:
-            took = max(took, last.succeeded - last.begun)  # with the jobs before it
+            took = max(took, last.succeeded - last.begun)  # includes the earlier jobs of that run
         patience = PATIENCE + took * rules.SLOWER
         hint = "to see whether jobs start by themselves: hasteward timer status"
         if last and last.skipped:
@@ -134,10 +136,13 @@ def _cannot_run(what: str, error: HastewardError) -> Evidence:
 
 
 def _scope(file: Jobs, planned: PlannedJob, inputs: Inputs) -> _JobScope:
-    """Return a job's clusters, the repositories to read for it, and the selection if it makes dumps."""
+    """Return what a job works on: its clusters, its repositories, and for a dump its `selection` tag.
+
+    ``get status`` reads these repositories to see whether the job's results are there.
+    """
     job = planned.job
     job_inputs = Inputs(planned.settings, inputs.execution)
-    # a disk for copies by hand is usually not connected
+    # Nothing is read for a job without a schedule: its repository may be a disk that is not connected.
     repositories = [job_inputs.repository()] if planned.repository and job.schedule else []
     if repositories and job.command == "copy" and job_inputs.settings.text("type") != SnapshotType.DIVERGED:
         repositories += [named_repository(job_inputs, name) for name in job_inputs.settings.items("to")]
@@ -161,7 +166,11 @@ class _JobSurvey:
                 self._selections[scope.clusters[0], scope.repositories[0].location].add(scope.selection)
 
     def evidence_for(self, scope: _JobScope) -> Iterator[Evidence]:
-        """Yield the evidence for one job: its last failure, when it was last done, and when it is due."""
+        """Yield the evidence for one job: its last failure, when it was last done, and when it is due.
+
+        For a backup, verify, copy or check, the repository shows when it was done, by any machine. For other
+        jobs, and if the repository cannot be read, only this machine's history counts.
+        """
         planned = scope.planned
         contents = next(iter(self._listings.read(scope.repositories[:1])), None)
         name = contents.name if contents else planned.repository
@@ -170,6 +179,8 @@ class _JobSurvey:
         subject = scope.clusters[0] if planned.job.verb.about_cluster else name
         facts: list[Fact] = [*job.failure()]
         if contents is None or contents.unread:
+            # Another machine may have done the job, which only the unreadable repository would show.
+            # "Due now" keeps the job from being reported as missing or late.
             may_have_run = contents is not None and (job.last is None or bool(job.last.skipped))
             facts += (
                 replace(fact, due=self._now) if may_have_run else fact for fact in job.scheduled(job.done)
@@ -205,6 +216,7 @@ class _JobSurvey:
             yield from (replace(fact, series=name if backups else "") for fact in job.scheduled())
             return
         newest = series[0].snapshot
+        # Messages name the series only if the cluster has several.
         is_only = len(self._selections[cluster, contents.location]) == 1
         took = newest.ended - newest.made if newest.ended and newest.made else timedelta()
         yield from (
@@ -214,7 +226,11 @@ class _JobSurvey:
         yield from rules.integrity_facts(series, naming, current_gaps(series))
 
     def _series(self, cluster: ClusterRef, contents: RepositoryContents) -> list[rules.Series]:
-        """Return the cluster's backup series that our jobs make, or without a job those of other machines."""
+        """Return the cluster's series of backups that a verify or copy job has to cover in this repository.
+
+        These are the series that this file's backup jobs write there. If no job does, the series of other
+        machines count.
+        """
         backups = contents.backups.get(str(cluster), ())
         retired = contents.retired.get(str(cluster), {})
         selections = sorted(self._selections[cluster, contents.location])
@@ -239,7 +255,8 @@ class _JobSurvey:
                 last = copies[0].snapshot.time if copies else None
                 waiting = [entry.snapshot for entry in series if last is None or entry.snapshot.time > last]
                 since = waiting[-1].time if waiting else None
-                # without any copy, only a series that is newer than the job's last run has time
+                # A series without any copy is reported as missing at once (None), unless it began after
+                # the job's last success: then the job has had no chance to copy it yet.
                 is_new = since and job.last and job.last.succeeded and since > job.last.succeeded
                 for fact in job.scheduled(since if last or is_new else None):
                     yield Evidence(cluster, (replace(fact, repository=target.name, last=last),))

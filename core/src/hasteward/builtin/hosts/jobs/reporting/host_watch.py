@@ -41,6 +41,7 @@ class HostWatch:
     """One check for a configuration `file`, which has these `jobs`. `inputs` are those of a run."""
 
     def __init__(self, inputs: Inputs, file: Jobs, jobs: Sequence[PlannedJob]) -> None:
+        """Prepare a status check of this host, on behalf of the run of `inputs`, which sends the result."""
         self._settings = inputs.settings
         self._path = file.path
         self._jobs = jobs
@@ -52,9 +53,11 @@ class HostWatch:
         self._clean = inputs.execution.recorder.clean
 
     def parts(self) -> list[RunPart]:
-        """Check the host. Return a part for each problem to report, and a last part that ends past alarms.
+        """Check the host's status, and return a notification part for each problem to report.
 
-        A problem that a running or due job may fix is held back for up to a day.
+        A problem that a running or due job may fix is held back for up to a day. A final part lists the
+        scopes (one for each repository) that were fully checked: earlier alarms in them are resolved unless
+        they were found again.
         """
         before = WatchState.load(self._path)
         was_busy = self._is_job_running()
@@ -102,11 +105,17 @@ class HostWatch:
         return reasons
 
     def _scope(self, repository: str) -> str:
-        """Return the scope that groups this file's alarms about a repository, so that they can be ended."""
+        """Return the scope of this file's alarms about a repository; "" stands for no repository.
+
+        Alarms are resolved scope by scope, so that an unreadable repository keeps only its own alarms open.
+        """
         return f"{watch_key(self._path)} {repository}"
 
     def _finished(self, part: RunPart) -> RunPart:
-        """Return the part with its job, and without the secrets that either run has read."""
+        """Return the part ready to be sent: with secrets masked, and marked as a finding of the status check.
+
+        The check and the run that has started it know different secrets, so the text is cleaned by both.
+        """
         text = tuple(self._clean(self._run.recorder.clean(line)) for line in part.text)
         return replace(part, text=text, job=watch_key(self._path))
 
@@ -114,7 +123,7 @@ class HostWatch:
         return any(JobHistory(planned.key).is_running() for planned in self._jobs)
 
     def _is_about_to_run(self, reason: ReasonData) -> bool:
-        """Whether the reason is that something is late or missing, and a job that makes it is due."""
+        """Return whether the reason, such as a late or missing backup, is about to be fixed by a due job."""
         if reason.code not in {f"{reason.about}.late", f"{reason.about}.missing"}:
             return False
         for planned in self._jobs:
@@ -125,14 +134,19 @@ class HostWatch:
         return False
 
     def _is_reported_elsewhere(self, reason: ReasonData) -> bool:
-        """Whether a notification with another key has already reported the reason."""
+        """Return whether people learn of this problem in another way, so that it must not be sent again.
+
+        The timer's alarm, a watchdog script, reports runs that are broken, stuck or killed. A run itself
+        reports its gaps, and its refusal by a hook.
+        """
         if reason.code == "timer.dead" and reason.summary in DEATHS.values():
             return True  # by the timer's alarm
         if reason.code == KILLED:
             alarm = Alarm.own()
             return alarm is not None and alarm.watches(self._settings.file.path) and not alarm.why_silent()
         if reason.code in SAVED_WITH_GAP:
-            return not reason.gap  # the job's failure was told as its gaps
+            # Without the id of a gap, this is the job's failure, for which its gaps were reported instead.
+            return not reason.gap
         return reason.code == "hook.refused"  # a run that a hook refuses fails as a whole
 
     def _is_unmounted(self, reason: ReasonData) -> bool:
@@ -156,7 +170,8 @@ def _read_status(run: Execution, of_run: Settings) -> StatusData:
     try:
         settings = resolve_job((*STATUS_COMMAND.settings, *BASIC), {}, os.environ, of_run.file)
         inputs = Inputs(with_repository(settings), run)
-        # that plugin logs in to servers that nobody backs up, which is done after backups only
+        # "first_config" looks for data without a backup, and logs in to servers for that. This is done
+        # after backups, not in every status check.
         machine = LocalMachine(inputs, unasked={"first_config"})
         return StatusRequest(inputs.access).of_machine(run, machine)
     except Exception as error:  # noqa: BLE001  the messages of the run must still be sent

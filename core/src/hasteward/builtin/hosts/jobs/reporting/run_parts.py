@@ -47,9 +47,9 @@ def job_parts(
 
 
 def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
-    """Return what ``get status`` reports about this host, if notifications or pings are configured.
+    """Return the problems that ``get status`` finds on this host, if notifications or pings are configured.
 
-    That reads the repositories, so an idle host does it only once an hour.
+    That reads the repositories. So if no job has run (`is_idle`), it is done only once an hour.
     """
     settings = inputs.settings
     run = inputs.execution
@@ -58,7 +58,7 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
         return []
     if is_idle and not WatchState.load(file.path).is_due(run.clock.now()):
         return []
-    # late, because most starts of the timer end above
+    # imported only here, because most starts of the timer return above
     from hasteward.builtin.hosts.jobs.reporting.host_watch import HostWatch
 
     try:
@@ -103,16 +103,20 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
 
 
 def _all_jobs(file: Jobs) -> list[PlannedJob]:
-    """Return all jobs of the file, or an empty list if one is invalid: this run may not have asked for it."""
+    """Return all jobs of the file, or an empty list if any of them is invalid.
+
+    A mistake in a job that this run has not selected must not make the run fail.
+    """
     with suppress(HastewardError):
         return file.planned()
     return []
 
 
 def standing_keys(file: Jobs) -> frozenset[str]:
-    """Return the keys whose alarms stay open: scheduled jobs, their current failures, and the status check.
+    """Return the keys of the work whose earlier alarms still count, for `RunOutcome.standing`.
 
-    What a job has found holds only as long as the job is scheduled. See `RunOutcome`.
+    The findings of a job count while it is scheduled, and its failure until it succeeds. The findings of the
+    host's status check always count. So nobody is reminded of a job that was removed from the file.
     """
     keys = [planned.key for planned in _all_jobs(file) if planned.job.schedule]
     failed = (key for key in keys if JobHistory(key).has_failed())

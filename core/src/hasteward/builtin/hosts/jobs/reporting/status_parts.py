@@ -32,10 +32,14 @@ class StatusParts:
         self._status = status
         self._settings = settings
         self._jobs = jobs
+        #: each cluster's name in the configuration file, which messages use; "" if it has none
         self._tables = {row.cluster: row.table for row in status.clusters}
 
     def alarm(self, reason: ReasonData) -> RunPart:
-        """Return the notification part for a reason, with the key that a run would give the same problem."""
+        """Convert a reason of ``get status`` to a part of a notification.
+
+        It gets the key that a run would give the same problem, so that the problem is notified only once.
+        """
         assessment = Reason(
             reason.about,
             reason.repository,
@@ -49,12 +53,13 @@ class StatusParts:
         )
         part = reason_part(self._subject(reason), assessment)
         if reason.code == FULL:
-            return part
+            return part  # for a nearly full repository, runs use this default key too
         return replace(part, key=self._key_in_runs(reason) or self._own_key(reason))
 
     def notices(self) -> Iterator[RunPart]:
         """Yield a notice for each cluster of the file that neither a job nor another machine backs up."""
         with_job = {planned.cluster for planned in self._jobs if planned.job.command == "backup"}
+        # from a cluster's full name to its name in the configuration file
         tables = {
             f"{cluster.engine}/{cluster.namespace}/{cluster.name}": table
             for cluster, table in self._tables.items()
@@ -106,7 +111,7 @@ class StatusParts:
 
 
 def uncovered_part(settings: Settings, uncovered: Uncovered) -> RunPart:
-    """Return the notice for data that no backup covers."""
+    """Return the notice for data that no backup covers. Its key ignores the wording, so it is sent once."""
     command = complete_command(settings, uncovered.next)
     part = notice_part(uncovered.name, "backup.uncovered", "no backup covers it", uncovered.text, command)
     return replace(part, key=f"uncovered {uncovered.name}")

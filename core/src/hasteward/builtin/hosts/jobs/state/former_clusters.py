@@ -25,13 +25,20 @@ class FormerClusters:
         self._state = StateFile("job-clusters", path)
 
     def remember(self, clusters: Sequence[str]) -> None:
-        """Record the full names of a run's clusters. A run without clusters erases nothing."""
+        """Record the full names of a run's clusters, to notice later if the file has lost all its clusters.
+
+        So an empty list does not replace the record.
+        """
         if clusters and not self._dry_run:
             with suppress(DependencyError):
                 self._state.write({"clusters": clusters})
 
     def refuse_widening(self, *, job: str, command: str, repository: str) -> None:
-        """Raise Refused for a job that has no cluster, if its file has had clusters."""
+        """Raise Refused for a job that has no cluster, if its configuration file used to have clusters.
+
+        Without clusters, a prune or copy works on the whole repository. Removing the last cluster from a file
+        must not silently extend the job to the backups of other machines.
+        """
         clusters = self._state.read().get("clusters") or self._from_run_records(repository)
         if not clusters:
             return
@@ -44,8 +51,9 @@ class FormerClusters:
         )
 
     def _from_run_records(self, repository: str) -> tuple[str, ...]:
-        """Return the clusters of this file's last recorded run. Releases before 0.2.1 stored them only
-        there.
+        """Return the clusters of this file's last recorded run, or () if there is none.
+
+        This is the fallback after an upgrade: releases before 0.2.1 stored the clusters only in run records.
         """
         for record in Runs().list(KEPT):
             if record.clusters and self._is_of_file(record, repository):
@@ -53,9 +61,10 @@ class FormerClusters:
         return ()
 
     def _is_of_file(self, record: RunRecord, repository: str) -> bool:
-        """Whether the recorded run was a run of this configuration file.
+        """Return whether the recorded run was a run of this configuration file.
 
-        A record does not name its file, but a job's history belongs to a file and has the run's start time.
+        A record does not name its file, but job histories are stored by file. So the run is of this file if
+        one of the file's jobs was last attempted at exactly the run's start time.
         """
         # a job on a whole repository has no cluster in its key
         names = ["", *(cluster.rpartition("/")[2] for cluster in record.clusters)]

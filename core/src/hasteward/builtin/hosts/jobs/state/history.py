@@ -59,10 +59,10 @@ def job_key(file: str, job: str, cluster: str, repository: str, *, variant: str 
 
 
 def kind_of(command: str) -> TaskKind:
-    """Return the operator's kind of task for a command.
+    """Return the kind of task whose rules for queueing and retries apply to a job with this command.
 
-    A plugin's command counts as a verify: it blocks no other task, and is retried only after an error that
-    may be temporary.
+    A plugin's command gets the rules of a verify: it blocks no other task, and is retried only after an error
+    that may be temporary.
     """
     return TaskKind(command) if command in set(TaskKind) else TaskKind.VERIFY
 
@@ -86,6 +86,7 @@ class JobHistory:
     """
 
     def __init__(self, key: str) -> None:
+        """Locate the job's two state files: its last attempt, and the mark that is set while it runs."""
         self.file = StateFile("jobs", key)
         self._mark = StateFile("running", key)
 
@@ -101,7 +102,7 @@ class JobHistory:
         return bool(last and last.failures)
 
     def is_running(self) -> bool:
-        """Whether a process is at work on the job now."""
+        """Return whether a process is running the job now, and so holds the lock on its mark file."""
         if self._mark.read():
             with suppress(DependencyError, OSError), self._mark.path().open("rb") as file:
                 return not try_lock(file, shared=True)
@@ -119,7 +120,11 @@ class JobHistory:
         hint: str = "",
         skipped: str = "",
     ) -> None:
-        """Record an attempt. A failed one is retried by the operator's rule. Raises DependencyError."""
+        """Record a finished attempt as the job's last one; for a failure, also when to retry it.
+
+        `error` is the error's code, and `skipped` the reason if the job was left to another machine. Raises
+        DependencyError if the history cannot be written.
+        """
         if skipped:
             last = self._recorded()
             succeeded = last.succeeded if last else None
@@ -128,7 +133,7 @@ class JobHistory:
         if status is ExitCode.OK:
             self.file.write(JobAttempt(begun, status, succeeded=ended))
             return
-        # half a command is worse than none
+        # A long hint is dropped, not truncated: it may hold a command, and half of one is worse than none.
         hint = hint if len(hint) <= _LONGEST_TEXT else ""
         failure = JobAttempt(begun, status, error, message=message[:_LONGEST_TEXT], hint=hint)
         self.file.write(_with_count_and_retry(self.last(), failure, command, ended))
@@ -162,6 +167,8 @@ class JobHistory:
         The block also runs if the mark cannot be written.
         """
         self.record_death(begun)
+        # If the mark is left behind, "boot" and "after" show whether the machine has rebooted or the
+        # history has changed since. In both cases the job does not count as killed.
         mark = {"command": command, "begun": begun.isoformat(), "boot": _boot_id(), "after": self.file.read()}
         with ExitStack() as stack:
             with suppress(DependencyError, OSError):
@@ -194,8 +201,9 @@ class JobHistory:
     def _unrecorded_death(self, ended: datetime | None = None) -> JobAttempt | None:
         """Return a failed attempt if the job was killed and that is not recorded yet, otherwise None.
 
-        A killed job has left its mark without a lock. A first failure is retried at once. A job that went
-        down with the machine does not count: it is simply due again.
+        A running job holds a lock on its mark file, so a mark that can be locked was left by a killed job. A
+        job that went down with the machine does not count: it is simply due again. A first failure is retried
+        at once, and later failures after a delay that begins at `ended`.
         """
         if not self._mark.read():
             return None
@@ -203,6 +211,7 @@ class JobHistory:
             with self._mark.path().open("rb") as file:
                 fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
                 mark = json.load(file)
+            # "after" is the history at the job's start. If that has changed, the end is already recorded.
             if mark["boot"] != _boot_id() or mark["after"] != self.file.read():
                 return None
             command = mark["command"]
@@ -222,13 +231,17 @@ def _optional_time(text: str | None) -> datetime | None:
 def _with_count_and_retry(
     last: JobAttempt | None, failure: JobAttempt, command: str, ended: datetime
 ) -> JobAttempt:
-    """Return `failure` with the count of failures continued from `last`, and the time of any retry."""
+    """Return `failure` with the count of failures continued from `last`, and the time of any retry.
+
+    A cancelled job is not retried, nor is a backup that was saved with a gap: the next would have it too.
+    """
     from hasteward.scheduling.queue import is_retried, retry_delay
     from hasteward.scheduling.tasks import Outcome
 
     last = last or JobAttempt(failure.begun, ExitCode.OK)
     kind = kind_of(command)
     failures = last.failures + 1
+    # An outcome without an exit status is treated as a temporary failure, which is worth a retry.
     outcome = Outcome(
         None if failure.error in _TEMPORARY_ERRORS else ExitCode(failure.status), failure.begun, ended
     )
@@ -239,6 +252,7 @@ def _with_count_and_retry(
 
 
 def _boot_id() -> str:
+    """Return the id that Linux changes at every boot, or "" if it cannot be read."""
     with suppress(OSError):
         return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
     return ""

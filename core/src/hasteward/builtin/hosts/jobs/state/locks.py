@@ -18,6 +18,7 @@ class JobLocks:
         self._host = host
         self._file = file
         self._guard = threading.Lock()
+        #: by job name, how many threads use its lock, and the stack whose closing releases that lock
         self._users: Counter[str] = Counter()
         self._held: dict[str, ExitStack] = {}
 

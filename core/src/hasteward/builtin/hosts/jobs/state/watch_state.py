@@ -14,7 +14,11 @@ _INTERVAL = timedelta(hours=1)
 
 
 def watch_key(file: str) -> str:
-    """Return the key that stands for a file's status check in notifications, as `RunPart.job`."""
+    """Return the key under which the status check of a configuration `file` owns its alarms.
+
+    Every alarm names, in `RunPart.job`, the work that will look at it again. The check is not a real job, so
+    it gets this key.
+    """
     return f"{STATUS_SCOPE}{file}"
 
 
@@ -45,5 +49,5 @@ class WatchState:
             StateFile("status", file).write(self)
 
     def is_due(self, now: datetime) -> bool:
-        """Whether an idle host checks again. A clock that was set back does not postpone that for long."""
+        """Return whether it is time for the hourly status check, also if the clock was set back that far."""
         return self.checked is None or abs(now - self.checked) >= _INTERVAL

@@ -52,13 +52,13 @@ _ViewStatements = dict[tuple[str, str], bytes]
 
 
 def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
-    """Return statements that fail unless the user may name each definer of these programs and views.
+    """Return statements that test whether the user may name each definer of these programs and views.
 
-    A user may be allowed to drop an object, but not to recreate it for its definer. The statements create
-    and drop a view in the schema `scratch`.
+    A user may be allowed to drop an object, but not to recreate it for its definer. To find that out before
+    anything is dropped, the statements create and drop a dummy view in the schema `scratch`.
     """
     view = qualified(scratch, "hasteward_definer")
-    # a view that is only a comment is not created
+    # The dump has invalid views only as comments. Their definers are not tested.
     valid = b"".join(unit.data for unit in scan([programs, views]) if unit.kind is not UnitKind.COMMENT)
     definers = sorted(account(*definer) for definer in definers_in(valid))
     statements = []
@@ -109,7 +109,7 @@ def _clear_sql(schema: Schema, spared: Collection[Title]) -> list[str]:
 
 
 def alter_like_sql(live: Schema, like: Schema) -> list[str]:
-    """Return the statement that gives `live` the character set and comment of `like`, if they differ."""
+    """Return the statement that gives `live` the character set and comment of `like`; [] if it has them."""
     options = schema_options_sql(like, was=live)
     same = options == schema_options_sql(live, was=like)
     return [] if same else [f"ALTER DATABASE {identifier(live.name)} {options}"]
@@ -126,9 +126,11 @@ def spare_changed_objects(
 ) -> tuple[dict[str, bytes], set[Title]]:
     """Keep a swap from overwriting programs and views that somebody has created in `live` since it began.
 
-    Return the programs and views of `marks` without those objects, and the objects' titles; both are for
-    `activate`. `other` has the marker rows of the swap's other side. With `altered`, an object whose
-    definition has changed is spared too.
+    A swap exchanges the live schema's content with another schema's. `marks` has the recorded definitions to
+    install, and `other` those of the other side. An object that is in neither was created by somebody else.
+    With `altered`, an object whose definition has changed is spared too.
+
+    Return the definitions of `marks` without the spared objects, and the kind and name of these objects.
     """
     parts = ("programs", "views")
     recorded = [marks.get(part, b"") for part in parts]
@@ -138,6 +140,7 @@ def spare_changed_objects(
         names = ", ".join(f"{kind} {name}" for kind, name in sorted(spared))
         text = f"made or changed in {live.name} since its swap began, and left as they are: {names}"
         context.reporter.emit(Warned("restore.spared", text))
+    # A view cannot be created either if a table now has its name.
     skipped = spared | {("view", name) for name in live.tables}
     return {part: without(marks.get(part, b""), skipped) for part in parts}, spared
 
@@ -190,7 +193,7 @@ def activate(
         server.load(context, [*before_views, views], what=f"programs and views of {schema}", schema=schema)
     except RunFailed as error:
         remaining = _without_stale_trigger(context, schema, programs, error, lines_before=clear.count(b"\n"))
-        if remaining:
+        if remaining:  # a trigger refers to a dropped column: try again without that trigger
             return activate(
                 context, server, schema, {"programs": remaining, "views": views}, like=like, spared=spared
             )
@@ -201,6 +204,7 @@ def activate(
     else:
         create_invalid_views(context, server, schema, invalid_views_in(views))
         return True
+    # A view has failed. Start again with the programs alone, which also drops the views created so far.
     activate(context, server, schema, {"programs": programs}, spared=spared)
     return False
 
@@ -229,10 +233,10 @@ def _without_orphaned_triggers(
 def _tolerate_rejected_view(
     server: Server, schema: str, views: bytes, error: RunFailed, *, lines_before: int
 ) -> None:
-    """Raise unless `error` is the rejection of a view and the restore may skip objects.
+    """Let the restore go on if the server has rejected a view and skipping objects is allowed; else raise.
 
-    In that case `complete_views` later tries each missing view alone. The failed script had `lines_before`
-    lines ahead of `views`.
+    Setting `lists_all_views` makes `complete_views` try each missing view alone, and list those that fail.
+    The view is found by the error's line number; the failed script had `lines_before` lines ahead of `views`.
     """
     rejection = rejection_in(error)
     if rejection is None:
@@ -255,7 +259,9 @@ def _without_stale_trigger(
 ) -> bytes:
     """If `error` is about a trigger whose column is gone, warn and return `programs` without that trigger.
 
-    Return b"" for any other error. The failed script had `lines_before` lines ahead of `programs`.
+    A server keeps such a trigger but refuses to create it, so the caller retries without it. Return b"" for
+    any other error. The trigger is found by the error's line number; the failed script had `lines_before`
+    lines ahead of `programs`.
     """
     failure = _NO_COLUMN.search(error.message)
     if failure is None:
@@ -331,7 +337,11 @@ def _create_in_rounds(
 
 
 def _restore_definers(context: EngineContext, server: Server, statements: _ViewStatements) -> bool:
-    """Recreate the views whose real definer is not the user, last first. Return whether there were any."""
+    """Give the views their real definers, after all were created as the user. Return whether any needed it.
+
+    No view can be built on a view whose definer is missing or lacks privileges. `statements` are in order of
+    creation, so in reverse each view is recreated while the views below it are still the user's.
+    """
     of_others = [
         (schema, sql)
         for (schema, _), sql in reversed(statements.items())

@@ -46,9 +46,11 @@ class EventStates:
 
 
 def read_events(context: EngineContext, server: Server, peers: Sequence[Server]) -> EventStates:
-    """Read which events are enabled. Ask the `peers` too if `server` has an event only by replication.
+    """Read which events are enabled, and which would stop running if they were moved to `server`.
 
-    A peer that does not answer is ignored.
+    Only the server on which an event was created knows its state; the others show it as disabled on a
+    replica. For such events the `peers` are asked too, and a peer that does not answer is ignored. A schema
+    is `stranded` if a peer runs its events while the event scheduler of `server` is off.
     """
     rows = server.rows(context, _QUERY)
     is_scheduler_on = any(scheduler == "ON" for _, _, _, scheduler in rows)
@@ -75,9 +77,10 @@ def live_events(context: EngineContext, server: Server, schemas: Iterable[Schema
 
 
 def idle_scheduler(context: EngineContext, server: Server, manifest: Manifest) -> tuple[str, ...]:
-    """Return a line for the result's list of what is switched off, if the server's event scheduler is off.
+    """Return a line that tells the user that restored events do not run, if the event scheduler is off.
 
-    There is no line if the scheduler of the backup's source is known to have been off too.
+    The line goes into the restore's list of what is switched off. There is none if the `manifest` shows that
+    the scheduler was off on the backed-up server too.
     """
     ran = catalog_of(manifest).get("setup", {}).get("scheduler", True)
     if not ran or server.rows(context, f"SELECT {as_hex('@@event_scheduler')}")[0][0] == "ON":
@@ -87,7 +90,11 @@ def idle_scheduler(context: EngineContext, server: Server, manifest: Manifest) -
 
 
 def live_definitions(context: EngineContext, server: Server, schema: Schema) -> tuple[bytes, bytes]:
-    """Dump the programs and the views of a live schema, with each event enabled as it is in the cluster."""
+    """Dump the programs and the views of a live schema, with the true state of each event.
+
+    An event that was created on a peer is dumped as DISABLE ON SLAVE, and would run nowhere if it were
+    recreated like that. So its state is taken from the peers.
+    """
     programs, views = read_definitions(context, server, schema)
     if not server.peers:
         return programs, views

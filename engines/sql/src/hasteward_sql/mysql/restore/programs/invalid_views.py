@@ -24,9 +24,11 @@ _TRIES = 60
 def create_invalid_views(
     context: EngineContext, server: Server, schema: str, invalid: Mapping[str, str]
 ) -> None:
-    """Create views that refer to missing tables, by creating placeholder tables and dropping them again.
+    """Restore views whose tables had been dropped. A server keeps such a view, but refuses to create it.
 
-    `invalid` maps each view to its CREATE statement. A view that still fails causes a warning.
+    So each table or column that the server reports missing is created as a placeholder, until the view is
+    accepted. Then the placeholders are dropped. `invalid` maps each view to its CREATE statement. A view that
+    still fails causes a warning.
     """
     for name, create in invalid.items():
         placeholders: dict[tuple[str, str], set[str]] = {}
@@ -46,11 +48,16 @@ def create_invalid_views(
 
 
 def _try_create(context: EngineContext, server: Server, schema: str, create: str) -> str:
-    """Try to create or replace a view. Return the server's error, or "" on success."""
+    """Run a view's CREATE statement, replacing any such view. Return the server's error, or "" on success.
+
+    An error is expected here, and so is not raised: it names a missing table or column, for which the caller
+    creates a placeholder before it tries again.
+    """
     statement = create.replace("CREATE ", "CREATE OR REPLACE ", 1)
     try:
         server.run(context, use(schema), statement, what="a view")
     except RunFailed as error:
+        # Keep only the server's words, such as "ERROR 1146 (42S02) ... Table 'shop.old' doesn't exist".
         return error.message[max(0, error.message.find("ERROR ")) :]
     return ""
 
@@ -58,15 +65,17 @@ def _try_create(context: EngineContext, server: Server, schema: str, create: str
 def _add_placeholder(
     context: EngineContext, server: Server, placeholders: dict[tuple[str, str], set[str]], reason: str
 ) -> bool:
-    """Create the table or column that the error `reason` reports missing. Return whether a retry may help.
+    """Create a stand-in for the table or column that a view lacks. Return whether to try the view again.
 
-    `placeholders` has the tables created so far with their columns, and is updated. A missing column is added
-    to every placeholder.
+    `reason` is the server's error for CREATE VIEW. `placeholders` has the tables created so far with their
+    columns; it is updated, and the caller drops them afterwards. A missing column is added to all of them,
+    because the error does not reliably name its table.
     """
     if missing := _NO_TABLE.search(reason):
         table = (missing[1], missing[2])
         if table in placeholders:
             return False
+        # A table needs one column, here named "hasteward". The comment marks the table as a placeholder.
         columns = f"({identifier(PLACEHOLDER[:9])} INT) COMMENT = '{PLACEHOLDER}'"
         statements = [use(table[0]), f"CREATE TABLE {qualified(*table)} {columns}"]
         placeholders[table] = set()

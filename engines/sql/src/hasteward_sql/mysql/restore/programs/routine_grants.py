@@ -58,9 +58,11 @@ def _privilege_list(proc_priv: str) -> str:
 
 
 def restore_routine_grants(context: EngineContext, server: Server, *marks: Mapping[str, bytes]) -> None:
-    """Run the grants on routines that the marker rows list, after a swap has recreated the routines.
+    """Grant the privileges on routines again, which the server dropped when a swap recreated the routines.
 
-    A grant on a routine that no longer exists is skipped. Any other failure is a warning.
+    Each of `marks` is the content of a marker table, in which the GRANT statements were recorded before. If
+    they fail as a batch, they are run one by one. A grant on a routine that no longer exists is skipped, and
+    any other failure is a warning.
     """
     statements: list[str] = []
     for rows in marks:
