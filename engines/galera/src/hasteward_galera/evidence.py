@@ -57,7 +57,11 @@ class View:
     names: frozenset[str] = frozenset()
 
     def meets(self, other: View) -> bool:
-        """Tell whether at least one server process was in both views, which puts them on one branch."""
+        """Tell whether at least one server process was in both views.
+
+        A process gets a new node UUID at every start. So a shared UUID shows that the views are on the same
+        branch of the history, and not on two sides of a split-brain.
+        """
         return bool(self.nodes & other.nodes)
 
 
@@ -226,17 +230,27 @@ class ClusterFacts:
 
     @property
     def chosen_pod(self) -> str:
-        """The member that the operator's current recovery bootstraps; "" until it has chosen one."""
+        """The member from which the operator's current recovery bootstraps the cluster.
+
+        It is "" if no recovery is under way (GaleraReady is not False), or no member has been chosen yet.
+        """
         return self.bootstrap_pod if self.latched else ""
 
     @property
     def idle(self) -> bool:
-        """Whether the operator has confirmed a suspension, which it does after its reconciliation pass."""
+        """Whether the operator has confirmed a suspension, and so has stopped working on the cluster.
+
+        It sets this condition only after it has finished its reconciliation pass.
+        """
         return "Ready" in self.conditions and self.conditions["Ready"].reason == "Suspended"
 
     @property
     def would_switch(self) -> bool:
-        """Whether the operator would make another member the primary now."""
+        """Whether the operator would now act on a request to make another member the primary.
+
+        It would not if it ignores that choice altogether, is suspended, or is recovering the cluster
+        (`latched`).
+        """
         return self.switches and not self.suspended and not self.latched
 
 
@@ -460,7 +474,10 @@ class MemberEvidence:
 
     @property
     def only_waits(self) -> bool:
-        """Whether its server has done nothing since its start but wait for a Primary component."""
+        """Whether its server has done nothing since its start but wait for a Primary component.
+
+        Its data is then still as it was at its last stop. The answer is False if its logs do not tell.
+        """
         return self.last_stop is not None and not self.last_stop.joined
 
     @property
@@ -475,7 +492,10 @@ class MemberEvidence:
 
     @property
     def damaged(self) -> bool:
-        """Whether the member has data files that a server failed to open."""
+        """Whether the member has data files that a server failed to open.
+
+        `recovered` is Absent if a server was started on a copy of the files and could not open them.
+        """
         return isinstance(self.files, Known) and isinstance(self.recovered, Absent)
 
 

@@ -177,6 +177,7 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.evidence import Evidence
         from hasteward_galera.plan import stop_outage
 
+        # `unrepaired` is set for a kind of cluster that this engine does not repair at all.
         if report.unrepaired:
             return RepairPlan(())
         evidence = report.evidence_as(Evidence)

@@ -155,8 +155,9 @@ def _read_stopped_state(context: EngineContext, place: DataLocation, member: str
 
 
 def _catalog(context: EngineContext, member: str, place: DataLocation, state: FilesState) -> dict[str, Any]:
-    """Return the description of the captured files for the manifest, and warn if they may not be
-    recoverable.
+    """Describe the captured files for the manifest, and warn if a server may be unable to recover them.
+
+    The end of their WAL is recorded, so that a later recovery can be checked for completeness.
     """
     control = None
     end = None
@@ -196,8 +197,9 @@ def _catalog(context: EngineContext, member: str, place: DataLocation, state: Fi
 
 
 def _image(context: EngineContext, place: DataLocation) -> str:
-    """Return the image of the container at `place`; "" if unknown, so that a restore uses the cluster's
-    image.
+    """Return the image of the container at `place`, in which the captured files can later be recovered.
+
+    Return "" if it is unknown; the recovery then uses the cluster's image.
     """
     with contextlib.suppress(HastewardError):
         body = context.kubernetes.get(PODS, place.pod.namespace, place.pod.name)

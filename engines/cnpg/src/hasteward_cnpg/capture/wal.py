@@ -44,11 +44,12 @@ def save_wal(
 ) -> str:
     """Save the unarchived WAL segments in `directory`, and return the id of the verified snapshot.
 
-    `last` is the last segment to save. Without it the current segment is included, so no server may be
-    writing.
+    `directory` is "" for the pod's own pg_wal. `last` is the last segment to save. If it is "", the segment
+    that was being written is saved too, so the caller must have stopped the server.
     """
 
     def produce(sink: DumpSink) -> DumpProof:
+        """Stream the WAL segments from the pod into `sink`, as one tar."""
         writer = SectionWriter(context, sink, algorithm)
         argv = ["env", "LC_ALL=C", "sh", "-c", TAR, "sh", directory, last]
         writer.stream("files", "wal", pod, argv, end_marker=END_MARKER)

@@ -79,6 +79,7 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
         primaries_now = _primaries(current_facts)
         if primaries_now is None or primaries_now == _primaries(evidence.cluster):
             break
+    # Finally, note which volumes cannot be enlarged.
     return with_fixed_volumes(short(context), cluster, evidence)
 
 
@@ -92,7 +93,8 @@ def _primaries(cluster: Reading[ClusterFacts]) -> tuple[str, str] | None:
 def _read_until_settled(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
     """Read the cluster until no member is in transition or the pauses run out; return the last snapshot.
 
-    There is no wait for a member whose log shows a known problem, because that explains its state.
+    A member is in transition if its state is normal for a moment: it has no pod yet, or it reconnects. There
+    is no wait for a member whose log shows a known problem, because that explains its state.
     """
     snapshot = _read_snapshot(context, cluster)
     has_known_trouble: dict[str, bool] = {}
@@ -118,7 +120,10 @@ def _logs_known_trouble(context: EngineContext, cluster: ClusterRef, member: Mem
 
 
 def _with_progress(evidence: Evidence, *, since: Evidence) -> Evidence:
-    """Mark the members that have advanced in the WAL since the earlier evidence was read."""
+    """Mark the members that have advanced in the WAL since the earlier evidence was read.
+
+    This reveals a standby that does not stream, but is catching up from the WAL archive.
+    """
     members = []
     for member in evidence.members:
         earlier = since.member(member.name)
@@ -167,7 +172,10 @@ def _member_names(
 
 
 def reread(context: EngineContext, cluster: ClusterRef, member: str, place: DataLocation) -> Evidence:
-    """Read the files of a member whose pod is gone, and compare them with the current primary."""
+    """Read the files of a member whose pod is gone, and compare them with the current primary.
+
+    A repair does this before it overwrites the member. `place` is the helper pod on the member's volumes.
+    """
     body, facts = _try_read_cluster(context, cluster)
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
     stopped_member = MemberEvidence(
@@ -189,7 +197,11 @@ def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Data
 
 
 def reread_all(context: EngineContext, cluster: ClusterRef, places: Mapping[str, DataLocation]) -> Evidence:
-    """Read the files of all members, whose servers are stopped, and compare them."""
+    """Read and compare the files of all members, after a promotion has stopped their servers.
+
+    `places` says where each member's files are. Every member is compared with the Cluster's primary, and then
+    with the member that is furthest ahead of that primary, if any.
+    """
     body, facts = _try_read_cluster(context, cluster)
     members = tuple(
         MemberEvidence(
@@ -256,7 +268,10 @@ def _existing_clusters_hint(context: EngineContext, cluster: ClusterRef) -> str:
 
 
 def _pod_count(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Reading[int]:
-    """Return the number of pods if both pods and PVCs were listed, otherwise the failed reading."""
+    """Return the number of pods if both pods and PVCs were listed, otherwise the failed reading.
+
+    Triage uses this as its proof that the list of members is complete, which takes both listings.
+    """
     if isinstance(pods, Unread):
         return pods
     if isinstance(volumes, Unread):
@@ -308,7 +323,10 @@ def _query_servers(
 
 
 def _why_not_running(name: str, pod: Reading[PodFacts]) -> str:
-    """Return why the member's container is not running; "" if it runs or its pod could not be read."""
+    """Return why the member's container is not running; "" if it runs or its pod could not be read.
+
+    "" tells the caller that the server is worth querying.
+    """
     match pod:
         case Absent(proof):
             return proof

@@ -106,6 +106,7 @@ class MemberFileReader:
 
     context: EngineContext
     cluster: ClusterRef
+    #: the Cluster object
     body: Mapping[str, Any]
     pods: Mapping[str, Json]
     stack: ExitStack
@@ -130,7 +131,10 @@ class MemberFileReader:
         return self._read(member)
 
     def _read(self, member: MemberEvidence) -> Reading[FileFacts]:
-        """Read the files in the member's container or, in a deep triage, in a helper pod if that is down."""
+        """Read the files in the member's container or, in a deep triage, in a helper pod if that is down.
+
+        After a successful read, the location is noted in `places`, for the later comparison of WAL.
+        """
         is_deep = self.context.depth >= Depth.DEEP
         if member.has_container:
             place = DataLocation(pod_of(self.cluster, member.name), "")
@@ -182,7 +186,10 @@ class MemberFileReader:
         return files
 
     def _why_in_use(self, name: str, *, seeding: bool) -> Unread | None:
-        """Return the reason why something may write to the member's volume, or None if nothing does."""
+        """Return the reason why something may write to the member's volume, or None if nothing does.
+
+        `seeding` means that the operator is filling the volume. A crashing container first gets time to end.
+        """
         if seeding:
             return Unread(f"{name} is being seeded")
         containers = self._wait_until_ended(name)
@@ -298,9 +305,10 @@ def deepen(reader: MemberFileReader, evidence: Evidence) -> Evidence:
 
 
 def _reread_writers(reader: MemberFileReader, evidence: Evidence) -> Evidence:
-    """Query the writable servers and the reference member again if any member's files were read.
+    """Query the Cluster's primary and any other writable server again, if a member's files were read.
 
-    The files may contain WAL that was written after the first query.
+    The files were read after the first query and may contain newer WAL. Compared with the old answer, their
+    member would wrongly appear to be ahead of the primary.
     """
     if not any(isinstance(member.files, Known) for member in evidence.members):
         return evidence
@@ -323,10 +331,11 @@ def compare_with(reader: MemberFileReader, evidence: Evidence, other: MemberEvid
 
 
 def _with_details(reader: MemberFileReader, member: MemberEvidence) -> MemberEvidence:
-    """Add the member's volumes and whatever explains its state.
+    """Add the member's volumes to its evidence, and read what may explain its state.
 
-    For a primary, that is a failed write in its log; for a standby that does not stream, its log. For a
-    server without a free connection it is the sessions, and for any other silent server its files and log.
+    A primary's log is searched for a failed write, and the log of a standby that does not stream for known
+    problems. If a server has no free connection, its sessions are counted. If it does not answer for another
+    reason, its files and its log are read.
     """
     member = replace(member, volumes=reader.volumes.get(member.name, ()))
     if isinstance(member.server, Known):
@@ -354,6 +363,10 @@ def _with_log(reader: MemberFileReader, member: MemberEvidence) -> MemberEvidenc
 
 
 def _has_broken_control_file(files: Reading[FileFacts]) -> bool:
+    """Return whether the read of a member's files has found its pg_control missing or damaged.
+
+    If the read gave no facts, only the text of its reason shows that.
+    """
     match files:
         case Known(facts):
             return facts.control.state == UNREADABLE
@@ -381,7 +394,11 @@ def _with_free_space(reader: MemberFileReader, member: MemberEvidence) -> Member
 def _with_comparison(
     reader: MemberFileReader, member: MemberEvidence, reference: MemberEvidence
 ) -> MemberEvidence:
-    """Add the comparison with `reference` to the member, if it is needed, possible and not yet there."""
+    """Compare the member's WAL with the WAL of `reference`, and add the result to the member.
+
+    The member is returned unchanged if it has that comparison already, needs none (as when it streams from
+    `reference`), or cannot be compared (as when a position is unknown).
+    """
     if member.against(reference.name) is not None:
         return member
     relation = fork_to_compare(member, reference)
@@ -432,7 +449,11 @@ def _segment_bytes(member: MemberEvidence) -> int:
 
 
 def _compare_wal(mine: _WalReader, theirs: _WalReader, relation: Relation) -> Comparison:
-    """Count both members' commits past the fork, and check that their WAL just before it is equal."""
+    """Count both members' commits past the fork, and check that their WAL just before it is equal.
+
+    Members that were promoted separately can have the same timeline numbers, so only equal bytes prove a
+    shared history.
+    """
     return Comparison(
         to=theirs.member.name,
         fork=relation.fork,

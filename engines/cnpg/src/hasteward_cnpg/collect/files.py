@@ -185,8 +185,8 @@ def script_output(context: EngineContext, place: DataLocation, script: str, *arg
 def read_files(context: EngineContext, place: DataLocation) -> Reading[FileFacts]:
     """Read a stopped member's control data and WAL position from its files.
 
-    The result is Absent if the mounted volume has no data, Illegible if the files give no position, and
-    Unread if they are in use or the read fails.
+    The result is Absent if the mounted volume has no data, and Unread if the files are in use or the read
+    fails. It is Illegible if they were read but give no position, so that a retry would not help.
     """
     source = f"the files of {place.pod.name}"
     try:
@@ -198,7 +198,10 @@ def read_files(context: EngineContext, place: DataLocation) -> Reading[FileFacts
 
 
 def _inspect_directory(context: EngineContext, place: DataLocation, source: str) -> Reading[FileFacts]:
-    """Inspect the data directory and, if it is complete and no process uses it, find the end of its WAL."""
+    """Inspect the data directory and, if it is complete and no process uses it, find the end of its WAL.
+
+    `source` names the files in messages. Illegible is the kind of Unread for which a retry does not help.
+    """
     inspection = parse_inspection(script_output(context, place, LOOK, place.directory))
     if inspection.running:
         return Unread(f"{source}: {IN_USE}")
@@ -259,7 +262,10 @@ def _count_commits(
 def read_tally(
     context: EngineContext, place: DataLocation, position: Position, fork: Lsn, segment_bytes: int
 ) -> Reading[Tally]:
-    """Count the commits in a member's WAL past `fork`; Illegible if a part of that WAL is gone."""
+    """Count the commits in a member's WAL between `fork` and its end at `position`.
+
+    The result is Illegible if a part of that WAL is gone for good, and Unread if only the read has failed.
+    """
     source = f"pg_waldump in {place.pod.name}"
     try:
         outputs = [

@@ -111,8 +111,9 @@ def _describe_maintenance(evidence: Evidence) -> str:
 def _primaries(evidence: Evidence) -> tuple[str, ...]:
     """Return the names of the members that count as primary: normally the current and the target primary.
 
-    Other writable members only count if the current primary is not writable. A member that accepts writes
-    beside the primary has diverged: a repair fences it, reads it again and captures its data.
+    An ordinary repair refuses to overwrite these members. Other writable members are only included if the
+    current primary is not writable. Beside a writable primary they have diverged, and a repair must be able
+    to fence them and capture their data.
     """
     writers = [member.name for member in accepting_writes(evidence)]
     if not isinstance(evidence.cluster, Known):
@@ -153,6 +154,7 @@ def _member_findings(
     """Yield the findings about one member: the specific causes first, then its general health.
 
     A hibernated member gets no finding, and a recovering member only gets a finding about its recovery.
+    `patience` is the number of seconds that a server may take to start.
     """
     assessment = analysis.assessment(member.name)
     facts = cluster_of(evidence)
@@ -169,6 +171,7 @@ def _member_findings(
     primary = evidence.member(analysis.primary)
     yield from replay_paused(cluster, member)
     yield from not_ready(cluster, member, primary=member is primary)
+    # The designated primary of a replica cluster need not stream, as long as it advances from an archive.
     if facts is not None and is_source_disconnected(member, facts) and not is_down:
         if not member.advancing:
             yield source_lost(cluster, facts, assessment)
@@ -196,7 +199,8 @@ def _is_stopped_by_fence(
 ) -> bool:
     """Return whether a fence explains why the member is down.
 
-    A fence does not stop every server: a server that refuses logins or hangs is still running.
+    A fence does not stop every server. A server that refuses logins is still running, and so is a server that
+    hangs: it has not answered within its `patience` seconds to start.
     """
     refuses_logins = Trouble.NO_LOGIN in member.troubles
     still_runs = refuses_logins or member in readable_when_stopped(evidence, patience=patience)
@@ -205,10 +209,13 @@ def _is_stopped_by_fence(
 
 def _repair_command(cluster: ClusterRef, analysis: Analysis, assessment: Assessment) -> str:
     """Return the command that repairs a member, or "" if none helps, as for a replica without a primary."""
+    # Its files give no WAL position. A plain repair then lists the user's choices.
     if assessment.member in analysis.illegible:
         return commands.repair(cluster)
+    # Only RELIEF, which frees space on a full primary, works without a running primary.
     if not analysis.primary and assessment.remediation is not Remediation.RELIEF:
         return ""
+    # A repair would leave this member alone unless it is named with -i.
     if only_if_named(assessment) and analysis.authority is Authority.PROVABLE:
         return commands.repair(cluster, assessment.ordinal)
     return commands.repair_for(cluster, analysis.authority, assessment)
@@ -219,7 +226,8 @@ def _diverged_finding(
 ) -> Diagnosis | None:
     """Return the finding about a replica that the operator has fenced as diverged; None for other members.
 
-    It replaces the other findings about that replica.
+    It replaces the other findings about that replica. If the replica's data could not be read yet, the advice
+    is a command that reads it.
     """
     facts = cluster_of(evidence)
     assessment = analysis.assessment(member.name)
@@ -351,7 +359,10 @@ def _kept_database_finding(
 def _health_findings(
     cluster: ClusterRef, evidence: Evidence, assessment: Assessment, repair_command: str, patience: float
 ) -> Iterator[Diagnosis]:
-    """Yield the general finding for the member's health, or nothing if the member is healthy."""
+    """Yield the general finding for the member's health, or nothing if the member is healthy.
+
+    `repair_command` is "" if no repair helps. `patience` is the seconds that a server may take to start.
+    """
     name = assessment.member
     match assessment.health:
         case Health.HEALTHY:
@@ -397,7 +408,8 @@ def _down_finding(
 ) -> Diagnosis:
     """Return the finding about a member that is down, with the specific cause if it is known.
 
-    The server may hang or refuse logins, or a fence may keep the operator from creating the pod.
+    The server may refuse logins or hang beyond its `patience` seconds to start, or another member's fence may
+    keep the operator from creating the pod. `repair_command` is "" if no repair helps.
     """
     name = assessment.member
     identifier = "cnpg-member-down"
@@ -423,8 +435,9 @@ def _down_finding(
 def _investigation_command(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
     """Return the command that finds out more about a member that could not be read.
 
-    If the files need a helper pod, that is a repair, which reads them and then decides whether it may repair
-    the member. Without a primary it may not, so a deep triage is advised instead.
+    Files that only a helper pod can reach are read by a repair, which then decides whether to go on. A repair
+    needs a writable primary, so without one a deep triage is advised. In all other cases the command shows
+    the member's pod, or the Cluster if there is no pod.
     """
     member = evidence.member(name)
     if member is not None and isinstance(member.files, Unread) and BY_HELPER in member.files.reason:

@@ -37,8 +37,9 @@ def _writes_fail(
 ) -> Iterator[Diagnosis]:
     """Yield a finding if writes fail on a volume that is not full.
 
-    A statement that ran out of space for its own files has freed that space again, so this alone is a
-    warning.
+    The finding is critical, with one exception: a write ran out of space, but the volumes have no fault and
+    have room again. Then a statement has filled a volume with its own files and freed them when it failed,
+    which is only a warning.
     """
     if Trouble.DISK_FULL in member.troubles:
         return
@@ -64,6 +65,7 @@ def _writes_fail(
 
 def _out_of_connections(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
     """Yield a finding if the member's server rejects clients because all connections are taken."""
+    # `member.connections` is only set if the server has rejected our own query for lack of connections.
     connections = member.server.value.connections if isinstance(member.server, Known) else member.connections
     if connections is None or not (connections.exhausted or isinstance(member.server, Unread)):
         return

@@ -59,7 +59,8 @@ def _leader_not_primary_finding(
 ) -> Diagnosis:
     """Return the finding that a member other than the primary has the latest data and should be promoted.
 
-    A stopped former primary gets a warning: the operator rewinds it as soon as it starts, unless it is
+    `objections` are the lines of evidence about members that are ahead or have diverged. If the member is a
+    stopped former primary, a line is added: the operator rewinds it as soon as it starts, unless it is
     promoted first.
     """
     leader = analysis.newest[0]
@@ -154,6 +155,7 @@ def _target_waits_for_wal(facts: ClusterFacts, evidence: Evidence, analysis: Ana
     """
     primary = evidence.member(facts.current_primary)
     target = facts.target_primary
+    # A member's files are only Known if no server uses them.
     is_primary_stopped = primary is not None and primary.has_container and isinstance(primary.files, Known)
     stays_behind = analysis.standing.get(target) is Standing.BEHIND and target not in analysis.recovering
     return is_primary_stopped and stays_behind and _is_proven_standby(evidence.member(target))

@@ -70,7 +70,10 @@ def annotate(cluster: ClusterRef, change: str) -> str:
 
 
 def unfence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
-    """Return the command that lifts the member's fence. A fence of ``*`` is lifted for all members."""
+    """Return the command that lifts the member's fence. A fence of ``*`` is lifted for all members.
+
+    `facts` supplies the current fences, so that other members that are fenced by name stay fenced.
+    """
     still_fenced = sorted(facts.fenced - {member})
     if not still_fenced or "*" in still_fenced:
         return annotate(cluster, f"{FENCED_INSTANCES}-")
@@ -149,7 +152,8 @@ def _doubled_size(facts: ClusterFacts | None, field: str) -> str:
 def enlarge(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member: str) -> str:
     """Return the command that doubles the size of the volume `field` for all members.
 
-    If the Cluster declares no size, the command shows the member's PVC instead.
+    `field` is ``storage``, ``walStorage`` or ``tablespaces NAME``. If the Cluster declares no size for it,
+    the command shows the member's PVC instead.
     """
     size = _doubled_size(facts, field)
     if facts is None or not size:
@@ -167,8 +171,8 @@ def enlarge(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member:
 def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member: str) -> str:
     """Return the commands that double a full volume, in the member's PVC and in the Cluster.
 
-    Once a volume is full the operator resizes none, even while the server still runs, so the PVC is patched
-    too.
+    The operator stops resizing PVCs once a volume is full, even if the server still runs. So patching the
+    Cluster alone would not be enough.
     """
     size = _doubled_size(facts, field)
     patch_cluster = enlarge(cluster, facts, field, member)
@@ -181,7 +185,12 @@ def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str,
 
 
 def repair_for(cluster: ClusterRef, authority: Authority, assessment: Assessment) -> str:
-    """Return the command that repairs a member; "" if there is none, or its data must be checked first."""
+    """Return the command that repairs a member; "" if there is none, or its data must be checked first.
+
+    `authority` says whether the primary provably has the latest data. Freeing space on a full primary
+    (RELIEF) is also advised if members are known to be ahead or diverged, but then the command names the
+    member.
+    """
     if assessment.remediation is Remediation.RELIEF and authority is not Authority.UNDETERMINABLE:
         return repair(cluster, None if authority is Authority.PROVABLE else assessment.ordinal)
     if assessment.remediation not in {Remediation.RESTART, Remediation.REWIND, Remediation.RESEED}:

@@ -135,7 +135,11 @@ def not_ready(cluster: ClusterRef, member: MemberEvidence, *, primary: bool) -> 
 def restart_in_vain(
     cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, patience: float
 ) -> Iterator[Diagnosis]:
-    """Yield a finding if a new pod has not helped the member, and its log shows no known reason."""
+    """Yield a finding if a new pod has not helped the member, and its log shows no known reason.
+
+    `patience` is the number of seconds that a server may take to start. There is no finding if the member's
+    assessment gives another reason for its state.
+    """
     reason = why_restart_is_useless(member, patience)
     if not reason or not assessment.reason.startswith(reason):
         return

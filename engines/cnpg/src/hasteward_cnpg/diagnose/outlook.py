@@ -139,7 +139,10 @@ class _RetainedWal:
 
     @property
     def is_urgent(self) -> bool:
-        """Whether the volume is full, or will be before the slot retains twice as much."""
+        """Whether the slot retains WAL on a full volume, or as much as is still free and may grow further.
+
+        On a full volume, one retained segment is enough.
+        """
         volume = _wal_volume(self.member)
         if Trouble.DISK_FULL in self.member.troubles:
             return self.size >= self.segment_bytes
@@ -162,8 +165,8 @@ class _RetainedWal:
     def _retains_at_least(self, size: float) -> bool:
         """Return whether the slot retains at least `size` bytes and could fill the rest of the volume.
 
-        The few segments that any slot retains do not count, nor does a slot that max_slot_wal_keep_size stops
-        in time.
+        The answer is False for the few segments that any slot retains. It is also False if
+        max_slot_wal_keep_size lets the slot grow by less (`allowance`) than the volume has free.
         """
         volume = _wal_volume(self.member)
         allowance = self.slot.allowance

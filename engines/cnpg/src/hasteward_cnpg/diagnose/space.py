@@ -62,7 +62,12 @@ def forced_relief(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
 
 
 def _are_only_doubt(evidence: Evidence, analysis: Analysis, replicas: tuple[str, ...]) -> bool:
-    """Return whether the only doubt about the stopped primary is that `replicas` give no WAL position."""
+    """Return whether the only doubt about the stopped primary is that `replicas` give no WAL position.
+
+    The answer is False if any member accepts writes, has files that only a deep triage would read, or has
+    commits of its own. Every open question must be about one of `replicas`, which is either down or has files
+    that give no position (`illegible`).
+    """
     if accepting_writes(evidence) or _needs_helper(evidence):
         return False
     if any(
@@ -150,7 +155,10 @@ def _disk_full_remedies(
 
 
 def _needs_clone(evidence: Evidence, analysis: Analysis, replica: MemberEvidence) -> bool:
-    """Return whether a full volume of the replica cannot grow, while the primary has space to spare."""
+    """Return whether a full volume of the replica cannot grow, while the primary has space to spare.
+
+    A new clone of the primary is then the way to get space on the replica.
+    """
     primary = evidence.member(analysis.primary)
     primary_has_space = primary is not None and bool(primary.volumes) and not primary.full
     return primary_has_space and any(field in replica.fixed for field in replica.full)

@@ -65,6 +65,7 @@ def source_of(cluster: ClusterRef, analysis: Analysis, choice: ChosenMember) -> 
         in_recovery=choice.server.in_recovery,
         primary=login_of(pod_of(cluster, analysis.primary)) if analysis.primary else None,
         memory_limit=choice.memory_limit,
+        # where hints tell the user to change a setting of the server
         parameters="spec.postgresql.parameters",
     )
 

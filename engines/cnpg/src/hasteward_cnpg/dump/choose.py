@@ -99,9 +99,11 @@ def choose(
 def staleness_gaps(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, choice: ChosenMember, now: datetime
 ) -> Iterator[Gap]:
-    """Yield a gap for each reason why the chosen member may have old data although it does not lag.
+    """Yield a warning for each reason why the chosen member may have old data although it does not lag.
 
-    Its replay may be paused or delayed, or it may belong to a replica cluster that has lost its source.
+    The warnings are Gaps, which are stored with the backup. The member's replay may be paused or delayed. Or
+    it belongs to a replica cluster whose designated primary neither streams from its source nor has recently
+    replayed a transaction from the source's archive.
     """
     server = choice.server
     triage = f"hasteward triage {cluster.flags}"

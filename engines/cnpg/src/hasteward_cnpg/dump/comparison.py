@@ -21,7 +21,8 @@ def compare_rows(
     Live rows come from the primary if it can be read, and otherwise from the member that a backup would use.
     """
     if options.against is not None:
-        # kubectl exec finds the primary behind this service, so the cluster need not be read now.
+        # Two snapshots are compared without reading the cluster, so the primary's name is unknown. The login
+        # names the -rw Service instead, which kubectl exec resolves to the primary.
         service = login_of(pod_of(cluster, f"service/{cluster.name}-rw"))
         return compare_snapshots(context, service, source, options)
     evidence = collect(context, cluster)

@@ -19,7 +19,10 @@ class Illegible(Unread):
 
 
 def failed(reading: Reading[object]) -> bool:
-    """Return whether the read itself failed, so that a retry may yield more."""
+    """Return whether the read itself failed, so that a retry may yield more.
+
+    An Illegible reading does not count: its files were read, and simply do not hold the answer.
+    """
     return isinstance(reading, Unread) and not isinstance(reading, Illegible)
 
 
@@ -182,7 +185,8 @@ class ServerFacts:
     def has_received(self) -> bool:
         """Whether WAL was streamed to this standby since it started.
 
-        A WAL receiver starts at a segment boundary and reports that position until something arrives.
+        A WAL receiver starts at a segment boundary and reports that position until something arrives. So only
+        a position inside a segment counts.
         """
         return self.received is not None and self.received.position % self.segment_bytes != 0
 
@@ -386,7 +390,7 @@ class MemberEvidence:
     last_error: str = ""
     #: empty unless its container runs
     volumes: tuple[VolumeFacts, ...] = ()
-    #: its volumes, by field, whose storage class is known not to enlarge them; read if space is short
+    #: its volumes that cannot be enlarged, by their field in the spec; only read if space is short
     fixed: frozenset[str] = frozenset()
     failed_write: FailedWrite | None = None
     failed_join: FailedJoin | None = None
@@ -438,6 +442,7 @@ class Evidence:
     cluster: Reading[ClusterFacts]
     inventory: Reading[int]
     members: tuple[MemberEvidence, ...]
+    #: the names of the PVCs that were detached from the cluster on purpose
     detached: tuple[str, ...] = ()
 
     def member(self, name: str) -> MemberEvidence | None:

@@ -24,4 +24,5 @@ class FailedWrite:
 
     line: str
     age: float
+    #: whether the error was "No space left on device"
     for_space: bool

@@ -130,6 +130,7 @@ def _read_capture_manifest(source: RestoreSource) -> Captured:
 def _raw_export_hint(source: RestoreSource) -> str:
     """Return a hint with the command that exports the captured files as they are, without recovering them."""
     file_name = source.manifest.path.rpartition("/")[2]
+    # The name of a capture's file begins with the member's number and a hyphen.
     ordinal, _, _ = file_name.partition("-")
     return (
         f"the files themselves: hasteward export -i {ordinal} --snapshot {source.snapshot_id[:8]} --raw"

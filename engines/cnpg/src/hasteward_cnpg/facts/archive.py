@@ -88,6 +88,7 @@ def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> It
     }
     for body in objects:
         status = mapping(body.get("status"))
+        # The plugin reports some of these fields under pluginMetadata.
         stated = {**mapping(status.get("pluginMetadata")), **status}
         if not _belongs_to(body, cluster, archive) or status.get("phase") != "completed":
             continue
@@ -108,7 +109,9 @@ def without_other_servers(backups: Iterable[BaseBackup], archive: Archive) -> li
     """Return `backups`, newest first, without the backups that the plugin made under another ``serverName``.
 
     The plugin's Backup objects name no server, but the ObjectStore has the time of each server's last backup.
-    A backup that is merely newer than that time is kept, because the plugin skips a status update that fails.
+    A backup that ended at such a time of another server is left out, and so are the backups before it, back
+    to this server's last backup. A backup that is newer than all these times is kept: the plugin may have
+    failed to update the ObjectStore's status.
     """
     last_backups = {
         server: datetime.fromisoformat(window["lastSuccessfulBackupTime"])

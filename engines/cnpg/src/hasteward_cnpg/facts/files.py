@@ -216,6 +216,8 @@ def start_of(control: ControlFacts, look: DirectoryInspection) -> WalStart:
             break
         if timeline == control.timeline:
             return WalStart(timeline, control.redo, _require_history(timeline, look))
+        # A later timeline counts only if it forked from the control file's timeline at or after the last
+        # checkpoint's redo position. Its WAL is then read from where that timeline begins.
         text = look.histories.get(timeline)
         forks = parse_history(text) if text is not None else ()
         forks_from_control = [fork for fork in forks if fork.timeline == control.timeline]

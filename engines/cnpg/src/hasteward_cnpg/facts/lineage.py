@@ -1,5 +1,4 @@
-"""Compares timeline histories: where a member's WAL ends, who is ahead, and where two histories diverge.
-Pure.
+"""Compares timeline histories: who is ahead, and where two members' WAL diverges. Pure.
 
 The number of a timeline says nothing: a stale restore can have the highest. What counts is the path of
 timelines in the history file of the member's *own* timeline (each file repeats the older lines, so files are

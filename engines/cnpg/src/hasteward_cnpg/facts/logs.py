@@ -85,9 +85,9 @@ class _LoggedError(NamedTuple):
 def last_error(lines: Iterable[str]) -> str:
     """Return the log message that best explains why the server is down or does not stream, or "".
 
-    That is the last error of the highest weight since the server last became ready or began to stream.
-    Details, statements and the errors of client sessions (except a PANIC) are never used, because they
-    contain rows.
+    Only errors since the server last became ready or began to stream count. The server's own errors outweigh
+    those of its WAL receiver and instance manager; among equals, the last wins. Details, statements and the
+    errors of client sessions (except a PANIC) are never used, because they contain rows.
     """
     best: _LoggedError | None = None
     for entry in _json_entries(lines):
@@ -114,7 +114,8 @@ def _reports_ready_or_streaming(record: Mapping[str, Any]) -> bool:
 def _record_error(record: Mapping[str, Any]) -> _LoggedError | None:
     """Return the fatal error or process crash that a PostgreSQL log record reports, or None.
 
-    Of a client session only a PANIC counts, because its other errors may contain rows.
+    Of a client session only a PANIC counts, because its other errors may contain rows. The weight ranks how
+    well the error explains that the server is down.
     """
     severity = record.get("error_severity")
     message = str(record.get("message", ""))
@@ -133,6 +134,8 @@ def _plain_error(entry: Mapping[str, Any]) -> _LoggedError | None:
     """Return the error in a log entry that has no PostgreSQL record, or None.
 
     Such entries come from the instance manager, from tools, and from a server whose log is not collected yet.
+    The weight ranks how well the error explains that the server is down: a known problem of the instance
+    manager ranks as high as a crash, and its other errors rank lowest.
     """
     text = str(entry.get("msg", ""))
     if match := _PLAIN_ERROR.search(text):

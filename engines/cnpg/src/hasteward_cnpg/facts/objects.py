@@ -38,9 +38,7 @@ _FIRST_SECONDS = 2.0
 
 
 def mapping(value: Any) -> Mapping[str, Any]:
-    """Return `value` if it is a mapping, else ``{}``: a missing part of a Kubernetes object counts as
-    empty.
-    """
+    """Return `value` if it is a mapping, else ``{}``, so that a missing part of an object reads as empty."""
     return value if isinstance(value, Mapping) else {}
 
 
@@ -241,7 +239,8 @@ def _unready_since(status: Mapping[str, Any]) -> Any:
 def _was_never_ready(status: Mapping[str, Any]) -> bool | None:
     """Return whether an unready pod has never been ready; None if it is ready or a timestamp is missing.
 
-    The kubelet reports a new pod as not ready at once, so such a pod has been unready since its start time.
+    The kubelet marks a new pod as not ready as soon as it starts. So the pod was never ready if its Ready
+    condition last changed within about two seconds of its start time.
     """
     try:
         unready_since = datetime.fromisoformat(str(_unready_since(status)))

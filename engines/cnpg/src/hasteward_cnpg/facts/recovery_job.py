@@ -67,6 +67,7 @@ def _parse_init_container(status: Json) -> RecoveryContainer:
     if not last_end.get("exitCode"):
         return RecoveryContainer(BOOTSTRAP_CONTAINER, is_running, failures=0)
     restarts = status.get("restartCount", 0)
+    # Each restart follows a failure. A container that is not running has failed once more since.
     failures = restarts if is_running else restarts + 1
     return RecoveryContainer(BOOTSTRAP_CONTAINER, is_running, failures, last_end.get("reason", ""))
 

@@ -59,8 +59,8 @@ _NAME_ANNOTATION: Final = "hasteward.prplanit.com/name"
 def scratch_name(source: str, run: str) -> str:
     """Return the name of the scratch Cluster in which this run recovers the cluster `source`.
 
-    The name is short enough to fit into a label value with one more letter and the operator's suffix
-    ``-1-full-recovery``.
+    It is short enough that a label value can hold it together with a retry's extra letter and the operator's
+    suffix ``-1-full-recovery``.
     """
     return f"{source[:28].rstrip('-')}-recovery-{run[-8:].lower()}"
 
@@ -68,8 +68,8 @@ def scratch_name(source: str, run: str) -> str:
 def as_kept(cluster: Json) -> KeptData | None:
     """Describe a scratch Cluster that a run has kept or left behind; return None for a user's Cluster.
 
-    A copy of hasteward's manifest under another name belongs to the user. So does a kept Cluster that has
-    been opened to clients.
+    Two kinds of Cluster have hasteward's label but belong to the user, and must not be removed: a copy of the
+    manifest under another name, and a kept Cluster whose pg_hba has been opened to clients.
     """
     labels = mapping(cluster["metadata"].get("labels"))
     annotations = mapping(cluster["metadata"].get("annotations"))
@@ -94,7 +94,8 @@ def _full_name(cluster: Json, name: str) -> str:
 def scratch_body(source: Json, spec: Json, target: Json, *, name: str, run: str, job: str) -> Json:
     """Return the scratch Cluster object that recovers the archive of `source` up to `target`.
 
-    `spec` comes from `scratch_spec`, and `target` is the ``recoveryTarget``.
+    `spec` comes from `scratch_spec`, and `target` is the ``recoveryTarget``. `run` and `job` are recorded in
+    annotations, to show who has created the Cluster.
     """
     # By default the operator would create a database and a role "app", and set or remove passwords. To keep
     # the recovered data unchanged, name a database and a role that exist, and a Secret that does not.
@@ -164,8 +165,9 @@ def _pick(section: object, keys: Collection[str]) -> Json:
 def _service_account_fields(source: Json, pods: Iterable[Json], archive: Archive) -> Json:
     """Return the ServiceAccount fields with which the scratch Cluster can access the source's archive.
 
-    A cloud role is granted to the name of a ServiceAccount, so the source's account is shared where it may
-    matter. Before CloudNativePG 1.29 Clusters cannot share an account, and the source's fields are copied.
+    A cloud role is granted to the name of a ServiceAccount. So the scratch Cluster uses the source's account
+    if the source configures one or the archive needs a cloud role. Before CloudNativePG 1.29 Clusters cannot
+    share an account, and the source's fields are copied. `pods` show the operator's version.
     """
     account_fields = _pick(source["spec"], ("serviceAccountName", "serviceAccountTemplate"))
     if newest_operator_version(pods) >= (1, 29) and (account_fields or archive.uses_cloud_identity):
@@ -187,8 +189,7 @@ def _scratch_volume(source_volume: Json, options: DrillOptions) -> Json:
 
 
 def _scratch_postgresql(source: Mapping[str, Any], options: DrillOptions) -> Json:
-    """Return the scratch Cluster's ``spec.postgresql``: the source's section with the user's settings,
-    isolated.
+    """Return the scratch Cluster's ``spec.postgresql``, built from the source's and the user's settings.
 
     The server rejects remote logins and runs no subscriptions or TimescaleDB jobs. By default it preloads
     only the libraries without which the data cannot be read, because others may run jobs. Raises InvalidInput

@@ -126,10 +126,10 @@ def _parse_answer(body: Mapping[str, Any]) -> ServerFacts:
 def _replayed_timeline(control_timeline: int, body: Mapping[str, Any]) -> int:
     """Return the timeline of a standby that has no WAL receiver.
 
-    That is the latest descendant of `control_timeline` whose WAL the standby has and has begun to replay, or
-    else `control_timeline` itself. pg_control learns of a new timeline only when a page or a restart point is
-    written, which may take minutes. But a standby gets WAL of a later timeline only by following it. A
-    history file alone proves nothing: a standby that is past the fork fetches that file too.
+    `control_timeline` comes from pg_control, which may learn of a new timeline minutes late. So the newest
+    descendant of that timeline is returned instead, if the standby has a segment of it and has replayed past
+    its start. A standby gets such a segment only by following the timeline. A history file alone proves
+    nothing, because a standby that cannot follow fetches that file too.
     """
     replayed = _optional_lsn(body["replayed"])
     segment_bytes = _integer(body["segment_bytes"], "segment_bytes")
@@ -264,8 +264,9 @@ def _parse_slot(row: Mapping[str, Any]) -> Slot:
 def is_damaged_but_streaming(member: MemberEvidence, primary: ServerFacts) -> bool:
     """Return whether damaged files make the member refuse logins, although the primary streams WAL to it.
 
-    A member of a replica cluster may connect under the same name, but does not use this member's slot. So the
-    primary's report does not count if that slot is inactive.
+    The member cannot be queried, so only the primary's list of standbys shows that it streams. That entry
+    could be a member of a replica cluster with the same name, which would not use this member's slot. So the
+    entry does not count if the slot is inactive.
     """
     slot_suffix = slot_name(member.name, prefix="")
     has_inactive_slot = any(slot.name.endswith(slot_suffix) and not slot.active for slot in primary.slots)

@@ -66,7 +66,11 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
 
 
 def _replica_steps(client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:
-    """Return the handlers for the repair of one replica, by kind of step."""
+    """Return the handlers for the repair of one replica, by kind of step.
+
+    The `isolation` steps give a helper pod exclusive use of the volumes, and the steps on volumes repeat
+    them. `Rechecked` checks the cluster again before data is overwritten.
+    """
     isolation: dict[StepKind, StepHandler] = {
         StepKind.FENCE: FenceReplica(client),
         StepKind.PAUSE: Pause(client),

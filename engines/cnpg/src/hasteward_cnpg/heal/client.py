@@ -80,9 +80,7 @@ class ClusterClient:
     cluster: ClusterRef
 
     def refused(self, code: str, text: str) -> Refused:
-        """Return the error for a cluster that is not as the plan found it, so that no further step is
-        done.
-        """
+        """Return the error that stops a repair because the cluster is no longer as the plan found it."""
         return Refused(text, hint=f"hasteward triage {self.cluster.flags} --deep", code=f"heal.{code}")
 
     def overtaken(self, text: str) -> Overtaken:
@@ -232,6 +230,8 @@ class ClusterClient:
     def streams_again(self, context: EngineContext, member: str) -> bool:
         """Return whether the member streams from the primary, after giving a running standby time to
         reconnect.
+
+        A repair asks this before it stops the member, which may have recovered by itself since the plan.
         """
         deadline = context.clock.monotonic() + _RECONNECT_SECONDS
         while not self.streams(context, member):
@@ -267,7 +267,8 @@ class ClusterClient:
     def check_operator(self, context: EngineContext) -> None:
         """Refuse if the operator is unreachable: a deleted pod would not be recreated.
 
-        Every change of a Cluster goes through the operator's admission webhook, even an empty patch.
+        The check is an empty patch of the Cluster. It changes nothing, but it has to pass the operator's
+        admission webhook, and so it fails if the operator is down.
         """
         try:
             context.kubernetes.patch(CLUSTERS, self.cluster.namespace, self.cluster.name, {"metadata": {}})
@@ -308,8 +309,9 @@ class ClusterClient:
         return "the operator is cloning it" if is_bootstrapping(body) else ""
 
     def is_pod_held_up(self, context: EngineContext, member: str) -> bool:
-        """Return whether `member` has no pod because the operator waits for another member to become
-        ready.
+        """Return whether `member` has no pod while another member's pod is not ready; False if unknown.
+
+        The operator creates no pod until the others are ready, so waiting for this pod would be in vain.
         """
         try:
             pods = member_pods(context, self.cluster)

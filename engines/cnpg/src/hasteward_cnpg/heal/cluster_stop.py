@@ -78,8 +78,9 @@ class PromotionClient(ClusterClient):
     def check_named_primary(self, context: EngineContext, record: Record) -> bool:
         """Return whether the Cluster's primary has changed from the old primary to the member to promote.
 
-        If both are the same member (a primary that is down), the answer is False. Raise Refused if the
-        Cluster names a third member.
+        In the plan's preconditions, "old" is the old primary and "primary" the member to promote. If both are
+        the same member (a primary that is down), the answer is False. Raise Refused during a switchover, or
+        if the Cluster names a third member.
         """
         current_primary = self.check_not_primary(context, record.target.member).current_primary
         if current_primary not in {record.preconditions["old"], record.preconditions["primary"]}:
@@ -99,8 +100,11 @@ class PromotionClient(ClusterClient):
                 raise self.refused("fence_lifted", f"our fence of {entry.act.member} was lifted")
 
     def must_leave_alone(self, context: EngineContext, record: Record) -> bool:
-        """Return whether a rollback must not touch the member to promote: its PVC is gone, or it may
-        serve.
+        """Return whether the rollback of a promotion must not touch the member that was to be promoted.
+
+        That is so if its PVC is no longer the planned PVC, or if it may be serving clients. It may be serving
+        if the step that starts it has begun, if it is the unfenced target primary and has a pod, or if it is
+        unfenced and its server answers.
         """
         name = record.preconditions["primary"]
         facts = read_cluster(context, self.cluster)
@@ -126,8 +130,9 @@ def _was_started(record: Record) -> bool:
 def stays_fenced(facts: ClusterFacts, record: Record, member: str) -> bool:
     """Return whether the member must keep its fence when a promotion is rolled back.
 
-    This applies to the member to promote if it was once a primary: it would lose its own commits by
-    following the primary. It does not apply once the Cluster has chosen it in place of the old primary.
+    Only the member to promote (precondition "primary") keeps it, and only if it was a primary when it last
+    ran ("own"). Unfenced, it would follow the Cluster's primary and lose its own commits. That danger is over
+    once the Cluster has made it the target primary in place of another member ("old").
     """
     planned = record.preconditions
     has_own_wal = planned.get("own") == "yes"
@@ -142,8 +147,10 @@ def narrow_to_member(record: Record, member: str) -> Record:
     member_preconditions = {
         "pod": planned[f"pod {member}"],
         "claim": planned[f"claim {member}"],
+        # With "no", the ordinary fence step would refuse a member that streams, as needing no repair.
         "follows": "yes",
     }
+    # The pause and the start of the new primary concern every member.
     entries = tuple(
         entry
         for entry in record.entries
@@ -176,12 +183,19 @@ class PerMemberStep:
 
 
 def is_member_to_promote(record: Record) -> bool:
-    """Return whether the record's target is the member that is being promoted."""
+    """Return whether the record's target is the member that is being promoted.
+
+    In a record that was narrowed to one step's member, the target can be any member of the cluster.
+    """
     return record.target.member == record.preconditions["primary"]
 
 
 def mark_as_standby(context: EngineContext, pod: PodRef, directory: str) -> None:
-    """Mark the data as a standby's, so that it is not rewound when its pod starts."""
+    """Mark the data as a standby's, so that it is not rewound when its pod starts.
+
+    The operator rewinds a former primary at every start, which would discard its own commits, but it never
+    rewinds a standby.
+    """
     run_script(context, pod, shell.script(MARK, directory), what="marking the data as that of a standby")
 
 
@@ -194,7 +208,8 @@ class StopServer(Fence):
         """Record the fence annotation for an undo, after checking that the plan of the promotion still holds.
 
         Raise Refused if the primary, the member's pod or its fence has changed, or if the operator is down.
-        The member to promote may be fenced already, as may a member whose fence the plan knew (`theirs`).
+        An existing fence is accepted if it names the member to promote, or if the plan knew of it (the step
+        then has the argument "theirs").
         """
         is_already_promoted = self.client.check_named_primary(context, record)
         if is_already_promoted:
@@ -213,6 +228,7 @@ class StopServer(Fence):
         """Lift the fence that the promotion has set on a member, where that is safe.
 
         If the member to promote was once a primary, it stays fenced: it would lose its commits by following.
+        ``memo["was"]`` is the fence annotation from before this step.
         """
         planned = record.preconditions
         facts = read_cluster(context, self.client.cluster)
@@ -222,9 +238,11 @@ class StopServer(Fence):
             hint = promote(self.client.cluster, record.target.ordinal, force=bool(record.target.captures))
             context.reporter.emit(Warned("undo.fenced", f"{text}; promote it with: {hint}"))
             return
+        # If the primary has changed or the fence is gone already, do not wait for the member to return.
         if facts.target_primary != planned["old"] or not facts.is_fenced(act.member):
             remove_fence(context, self.client, act.member, memo.get("was"))
             return
+        # The old primary must get its pod back before it is unfenced, or the operator would fail over.
         if act.member == planned["old"] and planned["pod"] and not fenced_by(memo.get("was"), act.member):
             self._unfence_old_primary(context, act, record, memo)
             return
@@ -238,10 +256,12 @@ class StopServer(Fence):
 
         If it were unfenced without a pod, the operator would choose another primary.
         """
+        # `_await_pods` returns the members that still have no pod.
         if self._await_pods(context, [act.member]):
             text = f"the operator has not recreated pod {act.member} yet, so it stays fenced"
             raise RunFailed(text, code="heal.no_pod")
         super().undo(context, act, record, memo)
+        # "own" means that the member to promote was a primary when it last ran.
         if record.preconditions["own"] == "yes":
             return  # the member to promote stays fenced, so the operator may create no further pod
         had_pod = [name for name, uid in _planned_pods(record).items() if uid]
@@ -274,11 +294,10 @@ class PromotionHelperPod(HelperPod):
     """Starts a helper pod with exclusive use of a member's volumes during a promotion."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Start the helper pod, first deleting the member's pod if the operator recreated it between two
-        runs.
+        """Delete the member's pod if the operator has recreated it, then start the helper pod.
 
-        The data of the member to promote is marked as a standby's, so that it is not rewound if this run ends
-        here.
+        The data of the member to promote is marked as a standby's at once. If this run is interrupted, the
+        operator would otherwise rewind that data as a former primary's.
         """
         Remove(self.client).do(context, entry_of(record, StepKind.REMOVE).act, record, {})
         super().do(context, act, record, memo)
@@ -300,11 +319,11 @@ class RemovePod(Remove):
         return {}
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Mark the member to promote as a standby if it was once a primary, so that it keeps its commits.
+        """Protect the member to promote from a rewind, if it was a primary when it last ran ("own").
 
-        An instance manager that has found a primary's data waits for the current primary and then rewinds the
-        data, even if the member was fenced or marked meanwhile. So the member's pod is deleted first. Then a
-        helper pod is started, which marks the data.
+        The pod's deletion itself needs no undo. But an instance manager that has found a primary's data
+        rewinds it, even if the member is fenced or marked later. So any new pod is deleted again, and a
+        helper pod is run briefly, whose start marks the data as a standby's. A failure is only a warning.
         """
         if (
             not is_member_to_promote(record)
@@ -353,6 +372,7 @@ class Reread(ClusterStep):
         del memo
         places = {name: place_of(self.client, record, name) for name in _planned_pods(record)}
         decision = decide_authority(reread_all(context, self.client.cluster, places))
+        # `captures` are the other members that the plan saves; `capture` adds the member to promote.
         captures = set(record.target.captures)
         if record.target.capture:
             captures.add(act.member)

@@ -58,6 +58,7 @@ def update_cluster(
     """Patch the Cluster with compare-and-swap, and retry if somebody else has changed it meanwhile.
 
     `change` gets the current Cluster object and returns a merge patch, or None if there is nothing to do.
+    `resource` is what gets patched: the Cluster itself, or its status subresource.
     """
     cluster = client.cluster
     for attempt in range(1, _PATCH_ATTEMPTS + 1):
@@ -127,6 +128,7 @@ def remove_fence(context: EngineContext, client: ClusterClient, member: str, ori
     """
 
     def without_member(text: str | None) -> str | None:
+        """Return the fence annotation `text` without this repair's fence; None removes the annotation."""
         names = _fenced_names(text)
         if member not in names or fenced_by(original, member):
             return text
@@ -144,8 +146,9 @@ class Fence(BaseStep):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the fence annotation for an undo, after checking that the plan still holds.
 
-        Raise Refused if the primary or the member's pod has changed, if the member streams again, or if it
-        has a fence that the plan did not know (a known fence is marked `theirs`).
+        Raise Refused if the primary or the member's pod has changed, or if a member that did not stream when
+        the plan was made ("follows") streams again. A fence on the member is refused too, unless the plan
+        knew of it; the step then has the argument "theirs".
         """
         self.client.planned_donor(context, record)
         self.client.check_same_pod(context, act.member, record)
@@ -168,6 +171,10 @@ class Fence(BaseStep):
         del record
 
         def with_member(text: str | None) -> str | None:
+            """Return the fence annotation `text` with the member added.
+
+            The text is left as it is if the member still has a fence from before the repair, such as ``*``.
+            """
             if fenced_by(memo.get("was"), act.member) and fenced_by(text, act.member):
                 return text
             names = _fenced_names(text)
@@ -195,7 +202,10 @@ class Fence(BaseStep):
             context.clock.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Remove only this repair's fence, and give the member time to start again if it had a pod before."""
+        """Remove only this repair's fence, and give the member time to start again if it had a pod before.
+
+        ``memo["was"]`` is the fence annotation from before the repair.
+        """
         remove_fence(context, self.client, act.member, memo.get("was"))
         if record.preconditions["pod"]:
             self._await_return(context, act.member, fenced=fenced_by(memo.get("was"), act.member))
@@ -256,7 +266,8 @@ class Pause(BaseStep):
         """Return a memo with the current reconciliation annotation, from which an undo restores it.
 
         Raise Refused if somebody else has paused reconciliation, because nothing would start the member
-        afterwards. A pause that an earlier rollback has kept (`HELD_BY`) is taken over instead.
+        afterwards. A pause that an earlier rollback of ours has kept (annotation `HELD_BY`) is taken over
+        instead: the memo is empty, so the undo ends that pause.
         """
         text = read_annotation(context, self.client, RECONCILIATION)
         if text is not None and text.lower() == _DISABLED:

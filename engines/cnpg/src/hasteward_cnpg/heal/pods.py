@@ -133,8 +133,9 @@ class Rejoin(BaseStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
         """Wait until the repaired member streams. Return the reason if the wait is postponed, otherwise None.
 
-        The operator creates a pod only if all others are ready, so a member may have to wait until another
-        member is repaired too. A timeout is only a warning, because the final triage reports the state.
+        The wait is postponed to the end of the run if another member is down, because the operator creates a
+        pod only if all others are ready. A timeout, or a sign that the member will never stream, ends the
+        wait with just a warning, because the final triage reports the state.
         """
         del memo
         started = last_report = context.clock.monotonic()
@@ -166,6 +167,7 @@ class Rejoin(BaseStep):
         """Return whether the cluster was scaled down, so that it has neither the member nor a replacement."""
         facts = read_cluster(context, self.client.cluster)
         names = set(facts.instance_names)
+        # "members" lists the names from before the repair, if the replacement is to get a new name.
         has_replacement = "members" in act.args and names - set(json.loads(act.args["members"]))
         return act.member not in names and len(names) == facts.instances and not has_replacement
 
@@ -195,7 +197,7 @@ class Rejoin(BaseStep):
         facts = read_cluster(context, cluster)
         if member not in facts.diverged or not facts.is_fenced(member):
             return ""
-        # the triage at the end reads the member's files in its container
+        # Keep waiting until the container runs, because the final triage reads the member's files there.
         if not self.client.has_container(context, member):
             return ""
         return (

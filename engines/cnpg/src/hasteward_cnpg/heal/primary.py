@@ -36,7 +36,10 @@ class PrimaryClient(ClusterClient):
     member: str
 
     def pods_using(self, context: EngineContext, claims: Collection[str], helper: str) -> list[str]:
-        """Return the pods that mount any of these PVCs, except `helper` and the pod of the fenced primary."""
+        """Return the pods that mount any of these PVCs, except `helper` and the pod of the fenced primary.
+
+        That pod stays on its volumes during the repair, because deleting it would start a failover.
+        """
         return [
             name for name in ClusterClient.pods_using(self, context, claims, helper) if name != self.member
         ]
@@ -77,11 +80,11 @@ class PrimaryClient(ClusterClient):
         )
 
     def await_stopped(self, context: EngineContext, helper: PodRef, data: str) -> Algorithm:
-        """Wait until no server uses the volumes, and return the digest algorithm that the helper pod
-        supports.
+        """Wait until no server uses the data directory `data`. Raise RunFailed if that takes too long.
 
         Both the member's own container and the helper pod, where a killed run may have left a server, must be
-        without a server at several checks in a row.
+        without a server at several checks in a row. The checks also reveal which digest algorithm the helper
+        pod supports; it is returned for the caller's next transfer.
         """
         deadline = context.clock.monotonic() + _STOP_SECONDS
         checks_in_a_row = 0

@@ -81,6 +81,8 @@ class StartTimeline:
         Raise RunFailed if recovery stopped early, because the new primary would lack commits.
         """
         pod = self.volumes.isolate(context, record)
+        # PostgreSQL takes the first timeline number that has no history file. These files occupy the numbers
+        # between the member's timeline and the planned one.
         later_histories = {
             name: text
             for name, text in json.loads(act.args["histories"]).items()
@@ -105,9 +107,10 @@ class StartTimeline:
             )
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Mark the member's data as a standby's again, which isolating its volumes does in a promotion.
+        """Mark the member's data as a standby's again, so that the operator does not rewind it.
 
-        The new timeline stays, because it has no commits.
+        `isolate` does that, because a promotion's helper step sets the mark. The new timeline stays, because
+        it has no commits. A member that may be serving, or has lost its PVC, is left alone.
         """
         del act, memo
         if not self.client.must_leave_alone(context, record):
@@ -206,6 +209,7 @@ class StartPrimary:
         """
         del memo
         pause_entry = entry_of(record, StepKind.PAUSE)
+        # A resumed run may find the new primary running already.
         if self._why_not_writable(context, act, record):
             if self.client.pod(context, act.member) is None:
                 self.pause.do(context, pause_entry.act, record, pause_entry.memo)
@@ -258,9 +262,7 @@ class StartPrimary:
             context.clock.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Do nothing: the start of the new primary cannot be undone, because clients may have written to
-        it.
-        """
+        """Do nothing: clients may have written to the new primary, so its start cannot be undone."""
 
 
 class FollowNewPrimary(Rewind):

@@ -40,17 +40,20 @@ class Rechecked:
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Prepare the wrapped step, unless the repair is past its point of no return.
 
-        The preparation insists on the plan's primary. Once data has been overwritten, any primary will do.
+        The preparation refuses if the primary has changed since the plan. Past the point of no return the
+        repair cannot be rolled back, so it has to go on with whichever member is the primary now.
         """
         return {} if record.point_of_no_return else self.step.prepare(context, act, record)
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
         """Perform the wrapped step. From the point of no return on, first check that it is still safe.
 
-        Raise Overtaken if the member serves again, or has other data than the plan gives up.
+        Raise Overtaken, which abandons the repair, if the member serves again or has another PVC. Before the
+        first irreversible step, also raise it if the member may have gained commits that the primary lacks.
         """
         if first_irreversible := record.point_of_no_return:
             self._check_member(context, act.member, record)
+            # Steps that overwrite data need a primary to copy from. ADOPT only renames directories.
             if act.reversal is Reversal.FORWARD_ONLY and act.kind != StepKind.ADOPT:
                 self._await_primary(context, act, record)
             if act == first_irreversible.act:
@@ -114,6 +117,7 @@ class Rechecked:
         its earlier comparison and its capture outdated.
         """
         client = self.volumes.client
+        # `planned_donor` raises if the primary has changed or cannot be read; the member is then read again.
         with contextlib.suppress(HastewardError):
             client.planned_donor(context, record)
             if client.pod(context, act.member) is None:

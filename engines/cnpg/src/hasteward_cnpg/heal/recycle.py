@@ -61,7 +61,11 @@ def _run_sql(context: EngineContext, pod: PodRef, sql: str) -> str:
 
 
 def _free_bytes(context: EngineContext, pod: PodRef) -> int:
-    """Return the free bytes on the volume that holds the WAL."""
+    """Return the free bytes on the volume that holds the WAL, after freeing a few blocks there.
+
+    The script deletes backup history files that are archived already, because even a checkpoint needs a free
+    block.
+    """
     answer = capture(short(context), pod, script(FREE_BLOCKS, DATA_DIRECTORY))
     free_kib = int(answer.stdout or 0)
     return free_kib * 1024
@@ -105,6 +109,7 @@ class SaveUnarchivedWal(_OnPrimary):
         """
         del memo
         pod = pod_of(self.client.cluster, act.member)
+        # The script's output is ignored: any exec reveals which digest algorithm the pod supports.
         algorithm = capture(short(context), pod, script(SERVES, DATA_DIRECTORY)).algorithm
         snapshot = save_wal(
             context,
@@ -123,7 +128,11 @@ class MarkSaved(_OnPrimary):
     """Marks the saved segments as archived, so that PostgreSQL removes them."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Mark the saved segments as archived. That only renames files, so it works on a full volume."""
+        """Mark the WAL segments that were saved in the repository as archived, so that PostgreSQL removes
+        them.
+
+        "last" is the last saved segment. Marking only renames files, so it works on a full volume.
+        """
         del record, memo
         context.check_lease()
         pod = pod_of(self.client.cluster, act.member)
@@ -154,8 +163,9 @@ class Recycle(BaseStep):
             context.reporter.emit(Warned("heal.still_full", text))
 
     def _try_checkpoint(self, context: EngineContext, act: Act) -> str:
-        """Run a checkpoint if that is safe. Return why there is still no space for a segment; "" if there
-        is.
+        """Run a checkpoint to remove old WAL. Return "" if a segment fits afterwards, or else why not.
+
+        It is skipped on a volume without a free block, where it would crash the server with a PANIC.
         """
         pod = pod_of(self.client.cluster, act.member)
         context.check_lease()

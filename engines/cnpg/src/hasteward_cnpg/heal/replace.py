@@ -42,6 +42,7 @@ class ReplaceVolumes(StepHandler):
         planned_uid = record.preconditions["claim"]
         if act.member in claims.detached or claims.identities.get(act.member, planned_uid) != planned_uid:
             raise client.overtaken(f"the volume of {act.member} was detached or replaced")
+        # A resumed run may find the data PVC deleted already. That PVC has the member's name.
         if act.member in claims.owners:
             Rechecked(_DeleteDataClaim(self.volumes), self.volumes).do(context, act, record, memo)
         for claim in claims_of(entry_of(record, StepKind.HELPER).act):

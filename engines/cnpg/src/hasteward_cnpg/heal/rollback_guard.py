@@ -70,7 +70,12 @@ class RollbackGuard:
     def _members_started_by_undo(
         self, context: EngineContext, act: Act, record: Record, memo: Memo
     ) -> list[str]:
-        """Return the members that would start if this pause or fence were undone now, except the primary."""
+        """Return the members that would start if this pause or fence were undone now, except the primary.
+
+        Ending the pause starts the members that this repair has fenced and that have no pod: a new pod
+        rewinds its data before it looks at a fence. Lifting a fence starts that member, if it has kept its
+        pod. A member without a PVC has no data to lose, and is left out.
+        """
         facts = read_cluster(context, self.client.cluster)
         if act.kind == StepKind.PAUSE:
             fenced = [entry.act.member for entry in record.entries if entry.act.kind == StepKind.FENCE]
@@ -88,7 +93,11 @@ class RollbackGuard:
     def _starts_if_unfenced(
         self, context: EngineContext, facts: ClusterFacts, member: str, record: Record, memo: Memo
     ) -> bool:
-        """Return whether the rollback would lift the member's fence while it still has its original pod."""
+        """Return whether the rollback would lift the member's fence while it still has its original pod.
+
+        Only in that pod does the fence protect the data: a new pod rewinds it before it looks at a fence.
+        ``memo["was"]`` is the fence annotation from before the repair, whose fences stay.
+        """
         keeps_fence = fenced_by(memo.get("was"), member) or stays_fenced(facts, record, member)
         if keeps_fence or not facts.is_fenced(member):
             return False
@@ -106,10 +115,12 @@ class RollbackGuard:
     def _known_writers(self, record: Record) -> set[str]:
         """Return the members that the plan or the last triage has seen to write WAL of their own.
 
-        Only these count as former primaries when they cannot be read. If every unreadable member did, a
-        helper pod that does not start would keep reconciliation paused, and cost the cluster its failover.
+        If one of these cannot be read during a rollback, it is assumed to have commits to lose. Assuming that
+        of every unreadable member would let a helper pod that does not start keep reconciliation paused, and
+        leave the cluster without failover.
         """
         writers = set(record.target.captures)
+        # The plan found that the target was last a primary ("own"), or has commits that the primary lacks.
         if record.preconditions.get("own") == "yes" or record.preconditions.get("diverged") == "yes":
             writers.add(record.target.member)
         if self.report is not None:

@@ -1,4 +1,4 @@
-"""Steps that bring a full primary over its next checkpoint, so that PostgreSQL removes WAL.
+"""Steps that let a primary with a full volume complete a checkpoint, at which PostgreSQL removes WAL.
 
 The member's pod stays, because deleting it would start a failover. So the helper pod shares its volumes with
 a container that is fenced, and the WAL is where only the helper pod finds it.
@@ -65,7 +65,11 @@ _POD_SECONDS = 60.0
 
 
 def relief_handlers(cluster: ClusterRef, member: str, captures: Captures) -> dict[str, StepHandler]:
-    """Return the handlers for freeing space on the full primary `member`, by kind of step."""
+    """Return the handlers for freeing space on the full primary `member`, by kind of step.
+
+    The `isolation` steps keep servers off the volumes. The `shrinking` steps make the WAL smaller; an undo
+    also needs them if the WAL does not fit back on its volume.
+    """
     client = PrimaryClient(cluster, member)
     isolation: dict[str, StepHandler] = {
         StepKind.PAUSE.value: PausePrimary(client),
@@ -287,7 +291,9 @@ class Checkpoint(_WalStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Recover the server in the helper pod, drop or advance its slots, and let a checkpoint remove WAL.
 
-        If this is interrupted, the next recovery continues from the last checkpoint, like any crash recovery.
+        The step's "keep" and "archive" become wal_keep_size and archive_mode. Nothing is done if somebody has
+        started the primary meanwhile. If this is interrupted, the next recovery continues from the last
+        checkpoint, like any crash recovery.
         """
         del memo
         if self.client.runs_again(context):
@@ -311,7 +317,9 @@ class AwaitWrites(BaseStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Wait until the primary accepts writes again, for at most ``--heal-timeout``.
 
-        Kubernetes restarts a container that has failed several times only after up to five minutes.
+        That can take five minutes, because Kubernetes delays the restart of a container that has crashed
+        repeatedly. A timeout raises RunFailed while the repair can be rolled back, and is a warning after
+        that.
         """
         del memo
         deadline = context.clock.monotonic() + context.tuning.heal_seconds

@@ -11,8 +11,9 @@ from hasteward_cnpg.plan.acts import StepKind
 def can_unpause(record: Record) -> bool:
     """Return whether reconciliation may be resumed although this repair is unfinished.
 
-    It may if a replica is overwritten in place, or once all its PVCs are deleted. A promotion and the repair
-    of a full primary need their pause to the end.
+    It may if the repair overwrites a replica in place (it has an ADOPT step), or has already deleted the
+    replica's PVCs (REPLACE is done). A promotion and the repair of a full primary need their pause to the
+    end; their remediation does not count as `overwrites`.
     """
     in_place = any(entry.act.kind == StepKind.ADOPT for entry in record.entries)
     deleted = any(
@@ -24,8 +25,9 @@ def can_unpause(record: Record) -> bool:
 def unpause(context: EngineContext, record: Record, handlers: Mapping[str, StepHandler]) -> None:
     """Delete the helper pod and resume reconciliation, so that failover works during an unfinished repair.
 
-    The replica stays fenced, so it is never promoted, and data of its own was captured before the first
-    change. The journal stays as it is, because each step on the volumes pauses reconciliation again.
+    That is safe: the replica stays fenced, so it is never promoted, and any commits of its own were captured
+    before its data was changed. The journal needs no update, because a resumed repair pauses reconciliation
+    again at each step on the volumes.
     """
     for entry in reversed(record.entries):
         if entry.begun and entry.act.kind in {StepKind.HELPER, StepKind.PAUSE}:

@@ -81,11 +81,11 @@ class VolumeMaintenance:
         return helper_of(self.client.cluster, entry_of(record, StepKind.HELPER).act)
 
     def verify_source(self, context: EngineContext, pod: PodRef, record: Record) -> tuple[str, Algorithm]:
-        """Return the connection string of the primary, and the digest algorithm that the helper `pod`
-        supports.
+        """Check that the helper `pod` reaches the primary, before a rewind or a clone copies from it.
 
-        The connection is tested from the helper pod. The server that answers must have the primary's system
-        identifier and timeline, so that no data is copied from another server at that address.
+        The server that answers must have the primary's system identifier and timeline, so that no data is
+        copied from another server at that address. Return the tested connection string, and the digest
+        algorithm that the pod supports for transfers.
         """
         donor: Donor = self.client.donor(context, record)
         conninfo = donor.conninfo(f"hasteward-{record.target.member}")
@@ -110,7 +110,8 @@ class VolumeMaintenance:
     def _unreachable_hint(self, context: EngineContext, record: Record, donor: Donor, error: str) -> str:
         """Return the command to suggest after the helper pod failed to connect to the primary with `error`.
 
-        The network is only suspected if the primary is running and the connection has not reached it.
+        If the primary is restarting or does not accept writes, the advice is to retry. If it has rejected the
+        login, its log says why. Otherwise the connection never arrived, which points to a network policy.
         """
         cluster = self.client.cluster
         if _RESTARTING.search(error) or self.client.in_recovery(context, donor.name) is not False:
@@ -121,7 +122,11 @@ class VolumeMaintenance:
 
 
 def script_arguments(act: Act, *extra: str) -> tuple[str, ...]:
-    """Return the arguments of a script on a member's volumes: the common ones, `extra`, the tablespaces."""
+    """Return the positional arguments of a `facts.shell` script that works on a member's volumes.
+
+    All such scripts take the member, its data directory, the run's id, and its WAL directory ("log"; ""
+    without a WAL volume). The script's own `extra` arguments follow, then the tablespace directories.
+    """
     args = act.args
     common = (act.member, args["data"], args["run"], args["log"])
     tablespaces = json.loads(args["tablespaces"])
@@ -145,8 +150,9 @@ class _OutputParser:
             self._context.reporter.emit(Progress("heal", int(done_kib) * 1024, int(total_kib) * 1024))
 
     def end(self) -> tuple[int, str]:
-        """Return the tool's exit status from the final ``@@exit 1``, and its last lines other than
-        progress.
+        """Return the tool's exit status and, as its error message, its last three lines besides progress.
+
+        The shell around the tool prints the status at the very end, as in ``@@exit 1``.
         """
         match = _EXIT.search(self.tail)
         if match is None:
@@ -159,7 +165,11 @@ class _OutputParser:
 def run_tool(
     context: EngineContext, pod: PodRef, argv: list[str], *, what: str, algorithm: Algorithm
 ) -> tuple[int, str]:
-    """Run a long command in the pod and report its progress. Return its exit status and its last lines."""
+    """Run a long command in the pod and report its progress. Return its exit status and its last lines.
+
+    `what` names the command in messages. `algorithm` is the digest with which the output's transfer is
+    checked.
+    """
     output = _OutputParser(context)
     wrapped = ["sh", "-c", _WITH_STATUS, "sh", *argv]
     download(context, pod, wrapped, output.write, what=what, algorithm=algorithm)
@@ -194,9 +204,12 @@ class VerifyData(_VolumeStep):
     """Compares the member with the primary again, now that nothing writes to its files."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Raise Refused unless the stopped member provably has the data that the plan gives up, and no more.
+        """Read the stopped member again, and raise Refused if overwriting it could lose more than was
+        planned.
 
-        The member may have changed between the plan and its stop, and the following steps overwrite it.
+        The member may have changed between the plan and its stop. If it had commits of its own then and no
+        longer shows them, there is a warning, because the capture that follows cannot be relied on to have
+        them.
         """
         del memo
         pod = self.volumes.isolate(context, record)
@@ -206,6 +219,7 @@ class VerifyData(_VolumeStep):
             )
             decision = decide_authority(evidence)
             standing = decision.standing.get(act.member, Standing.UNKNOWN)
+            # Only a failed read is retried. "Illegible" files were read, but give no WAL position.
             if standing is not Standing.UNKNOWN or decision.illegible:
                 break
             context.clock.sleep(POLL_SECONDS)
@@ -217,7 +231,8 @@ class VerifyData(_VolumeStep):
             context.reporter.emit(
                 Warned("heal.branch_gone", f"{text}; the operator rewinds a former primary")
             )
-        agreed = bool(record.target.gives_up)  # a capture for the escrow is no consent to a loss
+        agreed = bool(record.target.gives_up)  # a loss was confirmed; a capture alone is no consent
+        # A member that cannot be compared may be overwritten if that was confirmed and it is captured first.
         captured_blind = agreed and record.target.capture and illegible
         was_empty = act.args["empty"] == "yes"
         if not may_be_overwritten(standing, agreed=agreed, empty=was_empty, captured_blind=captured_blind):
@@ -316,6 +331,7 @@ class Clone(_VolumeStep):
         try:
             if client.claim_uid(context, act.member) != record.preconditions["claim"]:
                 return
+            # If somebody has started the member meanwhile, use its own pod instead of stopping it again.
             serves = client.in_service(context, act.member)
             pod = pod_of(client.cluster, act.member) if serves else self.volumes.isolate(context, record)
             run_script(
@@ -345,9 +361,9 @@ class DeleteData(_VolumeStep):
 def write_wal_record(context: EngineContext, primary: PodRef) -> None:
     """Make the primary write one WAL record, so that a rewound member can become consistent.
 
-    A rewound member is consistent only past the primary's insert position. At the start of a WAL page that
-    takes one more record, which an idle primary does not write. A restore point is used because it commits
-    nothing and waits for no standby.
+    A rewound member must replay past the primary's insert position. If that position is at the start of a WAL
+    page, this takes one more record, which an idle primary would not write. A restore point serves as that
+    record, because it commits nothing and waits for no standby.
     """
     with contextlib.suppress(HastewardError):  # the member then waits for the primary's next write
         ask(short(context), login_of(primary), "SELECT pg_create_restore_point('hasteward-rewind')")
@@ -374,7 +390,7 @@ class Rewind(_VolumeStep):
                 return
             text = f"{act.member} cannot be rewound ({failure}); cloning it"
             context.reporter.emit(Warned("heal.rewind_failed", text))
-            # pg_rewind may have taken long
+            # pg_rewind may have run for long, so make sure that the volumes are still isolated.
             self.volumes.isolate(context, record)
         context.check_lease()
         run_script(context, pod, shell.script(shell.EMPTY, *script_arguments(act)), what="deleting the data")
@@ -383,8 +399,9 @@ class Rewind(_VolumeStep):
     def _why_fork_wal_is_missing(self, context: EngineContext, act: Act, record: Record) -> str:
         """Return a message if the primary no longer has the WAL at the step's `fork`; "" if it may have it.
 
-        The checkpoints of a promotion can recycle that WAL. pg_rewind does not notice, and the member would
-        wait for it for ever.
+        A rewound member replays the primary's WAL from the fork on, but the checkpoints of a promotion can
+        recycle that WAL. pg_rewind does not notice, and the member would wait for ever. Only the steps of a
+        promotion have a `fork`.
         """
         if "fork" not in act.args:
             return ""
@@ -393,6 +410,7 @@ class Rewind(_VolumeStep):
         if donor.server.position is None:
             return ""
         place = DataLocation(pod_of(self.volumes.client.cluster, donor.name), "")
+        # The checksum's value is not used: the read only shows whether the byte at the fork still exists.
         past_fork = Lsn(fork.position + 1)
         checksum = read_checksum(context, place, donor.server.position, past_fork, donor.server.segment_bytes)
         if isinstance(checksum, Absent):
@@ -423,8 +441,10 @@ class AdoptNewData(_VolumeStep):
     """Renames the new data to the names that the server uses."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Rename the rewound or cloned directories to the names that the server uses, the data directory
-        last.
+        """Rename the rewound or cloned directories to the names that the server uses.
+
+        The data directory comes last, so that a server never finds it incomplete. The step's "old" says
+        whether to "keep" or "drop" the replaced data.
         """
         del memo
         pod = self.volumes.isolate(context, record)
@@ -458,8 +478,8 @@ class DiscardOldData(BaseStep):
     def _await_streaming(self, context: EngineContext, act: Act, record: Record) -> str:
         """Return why the member does not stream; "" if it does.
 
-        The check is retried for a while, so that one lost answer does not keep the old data. It is not
-        retried if the wait for the member was already postponed.
+        The check is retried for a while, so that one failed query does not leave the old data on the volume.
+        It is made only once if the REJOIN step was postponed, because the member is then known to lack a pod.
         """
         was_postponed = entry_of(record, StepKind.REJOIN).state is ActState.POSTPONED
         deadline = context.clock.monotonic() + (0 if was_postponed else PATIENCE_SECONDS)

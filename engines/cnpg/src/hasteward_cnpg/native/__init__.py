@@ -170,6 +170,7 @@ class _BackupWatcher:
     """Polls the Backup until it ends, and tolerates a temporary outage of the API server."""
 
     def __init__(self, context: EngineContext, cluster: ClusterRef, name: str) -> None:
+        """Watch the Backup object `name`. The timeouts for its start and for an API outage count from now."""
         self._context = context
         self._cluster = cluster
         self._name = name

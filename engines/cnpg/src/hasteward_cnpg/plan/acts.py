@@ -90,7 +90,10 @@ def describe_lower_number(evidence: Evidence, member: str) -> str:
 
 
 def unfence(member: str) -> Act:
-    """Return the step that lifts a fence which the member had before the repair."""
+    """Return the step that lifts a fence which the member had before the repair.
+
+    The argument "of" marks it as the step that ends the repair's fence step.
+    """
     text = f"lift the fence that {member} had before this repair"
     return Act("unfence", StepKind.UNFENCE, member, text, Reversal.FORWARD_ONLY, {"of": StepKind.FENCE.value})
 
@@ -125,7 +128,11 @@ class VolumePlanner:
         return Act(kind.value, kind, self.member, text, reversal, args)
 
     def stop(self) -> list[Act]:
-        """Return the steps that stop the member and keep it stopped: fence, pause, and delete its pod."""
+        """Return the steps that stop the member and keep it stopped: fence, pause, and delete its pod.
+
+        The fence step gets the flag "theirs" if the member is fenced already, so that it accepts that fence.
+        It gets "ignored" if the fence may not stop the server, so that it does not wait for that.
+        """
         fence = f"fence {self.member} (its own entry in {FENCED_INSTANCES})"
         if self.fenced:
             fence = f"keep the fence that {self.member} has already; an undo leaves it"
@@ -147,7 +154,8 @@ class VolumePlanner:
     def stop_to_read(self) -> list[Act]:
         """Return the steps that stop the member so that its files can be read.
 
-        The last step carries the manifest of the reading pod, so that it is tried before anything is stopped.
+        None of these steps starts the helper pod that reads the files. The last step still carries its
+        manifest, so that the pod's admission can be tested before anything is stopped.
         """
         fence, pause, remove = self.stop()
         pod_name = f"hasteward-{self.member}-{self.inputs.run}"

@@ -20,6 +20,7 @@ class BasePlanner:
     recreates = True
 
     def __init__(self, cluster: ClusterRef, evidence: Evidence) -> None:
+        """Raise Refused if the state of the Cluster or of its operator allows no repair."""
         self._cluster = cluster
         self._evidence = evidence
         self._facts = self._cluster_facts()
@@ -80,9 +81,10 @@ class BasePlanner:
         )
 
     def _check_fence(self, member: str) -> None:
-        """Raise Refused if the member is fenced. This guards repairs that run without the member being named.
+        """Raise Refused if the member is fenced, because it would not start after its repair.
 
-        The hint first saves the members that would lose commits when the fence is lifted.
+        The hint shows how to lift the fence. If that would let the operator rewind members with commits of
+        their own, the hint begins with the commands that back them up.
         """
         if self._facts.is_fenced(member):
             endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)

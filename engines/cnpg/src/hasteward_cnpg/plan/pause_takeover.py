@@ -14,8 +14,9 @@ from hasteward_cnpg.facts.names import ordinal_of
 def without_pause(cluster: ClusterRef, evidence: Evidence, target: Target) -> Evidence:
     """Return the evidence as if reconciliation were running, if it is only paused by an earlier rollback.
 
-    The new repair takes that pause over and ends it. Raise Refused if the operator would then rewind another
-    member that may have commits of its own.
+    The planners refuse a paused cluster, but a new repair may take our own pause over and end it. Raise
+    Refused if the operator would then rewind another member that may have commits of its own. A promotion is
+    exempt, because it deals with every member itself.
     """
     facts = evidence.cluster
     if not isinstance(facts, Known) or not (facts.value.reconciliation_off and facts.value.held):

@@ -68,6 +68,7 @@ class _PromotionPlanner(BasePlanner):
         target: Target,
         timeline: NextTimeline,
     ) -> None:
+        """Check that `target` can be promoted on the new `timeline`, and raise Refused if it cannot."""
         super().__init__(cluster, evidence)
         if self._facts.source:
             text = f"{cluster} is a replica cluster of {self._facts.source}, which has the primary"
@@ -117,6 +118,7 @@ class _PromotionPlanner(BasePlanner):
         if inputs is None or not bound:
             text = f"{name} has no volume: remove it, and the operator creates a new member later"
             raise self._refuse("no_claim", text, commands.destroy(self._cluster, name))
+        # The member to promote runs a server in its helper pod, which needs space for a socket and a log.
         scratch = (_SCRATCH,) if name == self._target.member else ()
         return VolumePlanner(
             self._cluster,
@@ -158,6 +160,7 @@ class _PromotionPlanner(BasePlanner):
         """
         promoted = self._target.member
         others = self._others
+        # The current primary is the first of `others`. It stops first, so that the rest still get its WAL.
         acts = [self._isolation_step(others[0], StepKind.FENCE)] if others else []
         acts.append(self._isolation_step(promoted, StepKind.PAUSE))
         acts += [self._isolation_step(name, StepKind.FENCE) for name in (*others[1:], promoted)]
@@ -236,8 +239,9 @@ class _PromotionPlanner(BasePlanner):
         return self._act(StepKind.REREAD, text, Reversal.READ_ONLY, self._volume_arguments())
 
     def _volume_arguments(self) -> dict[str, str]:
-        """Return the arguments that all steps on the promoted member's volumes share: paths and the run's
-        id.
+        """Return the paths and the run's id, which all steps on the promoted member's volumes need.
+
+        They are copied from a capture step, which has exactly these arguments. Nothing is captured here.
         """
         return dict(self._volume_planners[self._target.member].capture().args)
 
@@ -306,6 +310,7 @@ class _PromotionPlanner(BasePlanner):
 
     def _release_step(self, name: str, kind: StepKind) -> Act:
         """Return the step that ends the member's helper pod, pause or fence, according to `kind`."""
+        # The argument "of" names the kind of step that each release step ends.
         acts = {act.args["of"]: act for act in self._volume_planners[name].release()}
         return _with_member_id(acts[kind])
 

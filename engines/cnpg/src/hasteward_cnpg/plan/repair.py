@@ -203,7 +203,10 @@ class _RepairPlanner(BasePlanner):
         return Treatment(target, tuple(place.stop_to_read()), self._preconditions(member, inputs))
 
     def _preconditions(self, member: MemberEvidence, inputs: MemberInputs) -> Mapping[str, str]:
-        """Return the facts that the plan relies on, which `heal` checks again before it destroys anything."""
+        """Return the facts that the plan relies on, which `heal` checks again before it destroys anything.
+
+        "pod" and "claim" are the UIDs of the member's pod and PVC, and "follows" says whether it streams.
+        """
         position = member.position.value.end if isinstance(member.position, Known) else None
         return {
             "pod": inputs.pod,
@@ -219,7 +222,8 @@ class _RepairPlanner(BasePlanner):
     def _restart_steps(self, target: Target, inputs: MemberInputs) -> tuple[Act, ...]:
         """Return the steps that delete the member's pod and wait until the member streams.
 
-        A member without a pod is only waited for if other members hold its pod up; otherwise it is refused.
+        A member without a pod cannot be restarted. If the operator is only waiting for other members to
+        become ready, the plan just waits for the member. Otherwise raise Refused.
         """
         name = target.member
         if not inputs.pod and not self._inputs.all_others_active(name):
@@ -235,6 +239,10 @@ class _RepairPlanner(BasePlanner):
         return (Act("restart", StepKind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin_step(name))
 
     def _rejoin_step(self, name: str, *, renamed: str = "") -> Act:
+        """Return the step that waits until the member streams from the primary.
+
+        `renamed` says why a new member with another name will replace it; "" if it keeps its name.
+        """
         return rejoin(self._evidence, name, self._analysis.primary, renamed=renamed)
 
     # -- the operator's way ------------------------------------------------------------------------------
@@ -242,8 +250,9 @@ class _RepairPlanner(BasePlanner):
     def _why_by_operator(self, target: Target, member: MemberEvidence, inputs: MemberInputs) -> str:
         """Return why the operator is asked to clone the member; "" if the member is repaired in place.
 
-        The operator deletes the volumes without a check, so it is only asked for a member without data. Raise
-        Refused if the volume is lost and the operator cannot replace the member.
+        The operator deletes the volumes without a check, so it is only asked for a member without data. That
+        takes version 1.28, a pod to annotate, and all other members ready. Without these, an empty member is
+        repaired in place; a lost volume cannot be, so Refused is raised.
         """
         version = self._inputs.version
         is_supported = version is not None and version >= _UNRECOVERABLE_SINCE
@@ -305,6 +314,7 @@ class _RepairPlanner(BasePlanner):
             member=member.name,
             primary=self._analysis.primary,
             facts=self._require_helper_facts(member.name, inputs),
+            # The operator itself fences a member that it lists as diverged, and renews a lifted fence.
             fenced=self._facts.is_fenced(member.name) or member.name in self._facts.diverged,
             ignores_fence=Trouble.NO_LOGIN in member.troubles,
         )
@@ -339,7 +349,11 @@ class _RepairPlanner(BasePlanner):
         return tuple(acts)
 
     def _space_for_both(self, inputs: MemberInputs) -> str:
-        """Describe the member's free space if its old data fits beside a clone; "" if not, or if unknown."""
+        """Return a text such as "12 GiB free" if the member's old data can be kept beside a new clone.
+
+        Return "" if a clone of the primary's databases would not fit, or if that is unknown. It is unknown
+        for a cluster with tablespaces, whose volumes are not measured.
+        """
         sizes = [database.size for database in self._primary.databases]
         if self._inputs.tablespaces or not isinstance(inputs.free_space, Known):
             return ""

@@ -84,7 +84,8 @@ def _recycle_step(name: str) -> Act:
 def _running_primary_steps(name: str, remedy: Relief) -> tuple[Act, ...]:
     """Return the steps that free space on a primary that still serves clients.
 
-    Unarchived WAL that has to go is saved and marked as archived, so that the checkpoint removes it.
+    `remedy.saved` are the unarchived segments that have to go, if any. They are saved in the repository and
+    marked as archived, so that the checkpoint removes them.
     """
     if not remedy.saved:
         return (_recycle_step(name),)
@@ -102,7 +103,11 @@ def _running_primary_steps(name: str, remedy: Relief) -> tuple[Act, ...]:
 def relief_plan(
     cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, targets: tuple[Target, ...]
 ) -> RepairPlan:
-    """Return the plan that frees space on a full primary. Raise Refused if too little of its WAL can go."""
+    """Return the plan that frees space on a full primary by letting it remove WAL.
+
+    Raise Refused if too little WAL can go. If unarchived segments have to go, the resulting gap in the WAL
+    archive is listed as a loss to confirm.
+    """
     planner = _ReliefPlanner(cluster, evidence)
     treatments: list[Treatment] = []
     notes: list[str] = []
@@ -128,12 +133,14 @@ def _describe_archive_gap(cluster: ClusterRef, remedy: Relief) -> str:
 class _ReliefPlanner(BasePlanner):
     """Builds the steps for a full primary. The operator may be down, because no pod is deleted."""
 
+    #: no pod has to be recreated, so the check of the operator is skipped
     recreates = False
 
     def find_relief(self, target: Target) -> tuple[MemberEvidence, Relief]:
         """Return the full primary and the way to free space on it. Raise Refused if there is no way.
 
-        If the target has consent to a loss, the replicas that retain the WAL are given up.
+        If the user has accepted a loss (`target.gives_up`), the WAL that is retained for absent replicas may
+        be removed too. These replicas must then be cloned again.
         """
         self._check_fence(target.member)
         member = self._evidence.member(target.member)
@@ -148,8 +155,11 @@ class _ReliefPlanner(BasePlanner):
         raise self._refuse("no_space", f"{target.member} gets no free space: {why_not}")
 
     def notes(self, member: MemberEvidence, remedy: Relief) -> tuple[str, ...]:
-        """Return the plan's notes: the volume stays too small, and a stopped primary has no failover
-        meanwhile.
+        """Return the notes for a plan that frees space on the full primary `member`.
+
+        One note says how to keep the volume from filling again: enlarge it or, if it cannot grow (`fixed`),
+        retain less WAL. For a stopped primary, another note warns that there is no failover during the
+        repair.
         """
         enlarge = (commands.enlarge(self._cluster, self._facts, field, member.name) for field in member.full)
         size_note = f"the volume stays as small as it is; enlarge it afterwards: {'; '.join(enlarge)}"
@@ -206,6 +216,7 @@ def _stopped_primary_steps(
         return Act(kind.value, kind.value, name, text, reversal, step_args)
 
     def release(kind: StrEnum, text: str) -> Act:
+        """Return the step that undoes the earlier step of this kind once it is no longer needed."""
         return Act(f"release-{kind.value}", RELEASE, name, text, Reversal.READ_ONLY, {"of": kind.value})
 
     reversible = Reversal.REVERSIBLE

@@ -119,9 +119,11 @@ def _check_failing_archiver(
 ) -> tuple[_Recovery, list[str]]:
     """Check how far the archive reaches while archiving fails. Return the updated recovery, and notes.
 
-    If the archive ends before the target time, the recovery is only possible if the archiver works again.
+    If the archive ends before the target time, the archiver must work again. If it does not, the recovery is
+    refused, and the `oldest` base backup gives the earliest time that is still possible.
     """
     context = recovery.context
+    # `stops_at` are the WAL records at which a replay to a target time can stop.
     reach = read_reach(context, live, place=primary.place, directory=DATA_DIRECTORY, stops_at="COMMIT|ABORT")
     if reach.excludes(recovery.options.target.time):
         hint = f"hasteward triage {recovery.cluster.flags}"
@@ -175,6 +177,7 @@ def _source_primary(
     only keeps the scratch server works from the archive alone.
     """
     if restore := options.restore:
+        # A restore that only adds data replaces no database, so no database's objects need a check.
         check_related_objects(context, cluster, () if restore.only_adds else restore.databases)
         return verified_primary(context, cluster, force=restore.force).destination
     try:
@@ -231,8 +234,8 @@ class _Recovery:
     def _needs_archiver(self) -> bool:
         """Whether the primary must archive its newest WAL before the recovery.
 
-        It need not if the archive is known to reach the target time, or if archiving has failed only after
-        that time.
+        It need not if the archive is known to reach the target time. Nor need it if archiving fails now, but
+        last succeeded after that time (or at an unknown time): the archive is then tried as it is.
         """
         if self.is_archived:
             return False
@@ -259,7 +262,8 @@ class _Recovery:
     def start(self) -> Iterator[RecoveredPostgres]:
         """Recover to the target time in a scratch Cluster, and yield its server.
 
-        If the replay has run into a DROP DATABASE, the recovery is repeated up to the commit before it.
+        If the replay has run into a DROP DATABASE, the recovery is repeated up to the commit before it. The
+        `suffixes` give the scratch Cluster of each attempt its own name.
         """
         with self._recover_and_verify(
             _time_target(self._prepare_target_time()), suffixes=("", "a")
@@ -271,6 +275,7 @@ class _Recovery:
         text = "a DROP DATABASE follows that moment; recovering again, to the commit before it"
         self.context.reporter.emit(Warned("recovery.again", text))
         position = server.last_commit.position
+        # Without a commit after the base backup, stop as soon as that backup is consistent.
         is_after_backup = parse_lsn(position) > self.backup.stop
         target: Json = {"targetLSN": position} if is_after_backup else {"targetImmediate": True}
         with self._recover_and_verify(target, suffixes=("b", "c")) as server:
@@ -306,7 +311,8 @@ class _Recovery:
 
         If `pinned`, the recovery follows the source's timeline by number, otherwise the archive's latest.
         """
-        # given a timeline alone, the operator would only look at the backups that were made on it
+        # A backup without a name is known only to the archive, so the operator has to choose it. No timeline
+        # is set then, or the operator would only consider the backups that were made on that timeline.
         if self.backup.name:
             timeline = str(self._timeline) if pinned else "latest"
             target = target | {"backupID": self.backup.name, "targetTLI": timeline}
@@ -346,7 +352,8 @@ class _Recovery:
         """Recover to `target` in a scratch Cluster, verify the result, and yield the server.
 
         Raise Refused unless the server is isolated, has the source's system identifier, is on the source's
-        history, and has no commit after the requested time.
+        history, and has no commit after the requested time. `suffixes` end the names of the scratch Clusters
+        of the first attempt and of a possible retry.
         """
         context = self.context
         if self.primary:

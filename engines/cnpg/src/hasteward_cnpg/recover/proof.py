@@ -58,8 +58,10 @@ def last_commit(
     ``whole`` if it has searched all WAL since the base backup. If that has no commit, the backup's time
     counts. If the commit's WAL is gone, the time that the recovery has `logged` is used.
     """
+    # `reached` is the scratch server's history. Its last fork is its promotion, where the replay ended.
     replay_end = reached.forks[-1][1]
     segment_size = reached.segment_size
+    # The script links all segments under the names of timeline 1, because pg_waldump reads one timeline.
     last_segment = WalHistory(1, "", segment_size).segment((replay_end - 1) // segment_size)
     argv = ["sh", "-c", _LAST_COMMIT, "sh", DATA_DIRECTORY, format_lsn(replay_end), last_segment]
     output = capture(context, login.place, argv).stdout.decode(errors="replace")

@@ -183,6 +183,7 @@ def _checked_log(context: EngineContext, pod: Json, container: RecoveryContainer
     sidecar_log = ""
     if container.failures:
         sidecar_log = _read_log(context, pod, SIDECAR)
+        # The container has been restarted, so the failure is in its previous log.
         if container.is_running:
             evidence = f"{log}\n{_read_log(context, pod, container.name, previous=True)}"
     if failure := failure_of(pod, evidence, sidecar_log):
@@ -246,6 +247,7 @@ def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptDa
         restore.discard(context, cluster, others)
     for data in servers:
         with temporary_lease(context, replace(cluster, name=data.name)):
+            # Check again under the Lease that the Cluster is still as it was listed.
             require_listed([data], scratch_clusters(context, cluster))
             context.check_lease()
             _remove(context, cluster.namespace, data.name)

@@ -70,12 +70,19 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
 
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-    """List the databases and tables that restores have left on the primary."""
+    """List the databases and tables that restores have left on the primary.
+
+    Listing changes nothing, so members that are down are ignored (`force`).
+    """
     return kept_data.list_kept(context, verified_primary(context, cluster, force=True).destination)
 
 
 def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
-    """Ask the primary which kept data was written to."""
+    """Return, by name, why discarding some of `chosen` could lose data: later writes, or no other copy.
+
+    `chosen` are databases and tables that restores have left. Only the primary is asked, so members that are
+    down are ignored (`force`).
+    """
     return kept_data.in_use(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 

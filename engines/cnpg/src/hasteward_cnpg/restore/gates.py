@@ -87,9 +87,9 @@ def check_space(
 ) -> list[str]:
     """Raise Refused unless the restored data and its WAL fit beside the live data on every running member.
 
-    A full volume would stop that member's server. Archiving or a replication slot may retain more WAL than
-    estimated, so a note for the plan is returned for each WAL volume with less free space than the data
-    needs.
+    A full volume would stop that member's server. `wal_growth` is the size in bytes at which checkpoints
+    recycle the WAL. If archiving or a slot retains it, the WAL grows as large as the data instead. So a note
+    for the plan is returned for each separate WAL volume that could not hold that much.
     """
     data_needed, wal_needed = space_needed(items, wal_growth)
     notes = []

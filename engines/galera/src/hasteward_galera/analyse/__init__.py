@@ -110,8 +110,9 @@ class Analysis:
 def analyse(evidence: Evidence) -> Analysis:
     """Decide who has the latest data, and assess every member and the operator's recovery.
 
-    A healthy cluster may still be threatened by its operator or by its next restart. Repairs are planned
-    per member, so the primary (or else the first member) then gets the remediation RELIEF.
+    A healthy cluster may still be threatened by its operator or by its next restart. The remediation RELIEF
+    removes such a threat. It concerns the whole cluster, but repairs are planned per member, so it is
+    attached to the primary, or else to the first member.
     """
     decision = decide_authority(evidence)
     conflict = find_conflict(evidence, decision)
@@ -145,6 +146,7 @@ def _describe_recovery(evidence: Evidence, outage: Outage | None) -> str:
         or outage.recovery.course is not RecoveryStatus.UNDER_WAY
     ):
         return ""
+    # the member that is flagged as safe_to_bootstrap
     if flagged := flagged_member(evidence):
         return f"mariadb-operator is starting the cluster from {flagged.name}, which stopped last"
     if chosen := evidence.cluster.chosen_pod:

@@ -56,6 +56,7 @@ class AuthorityDecision:
     reason: str
     questions: tuple[OpenQuestion, ...]
     standings: Mapping[str, Standing]
+    #: what was read of each member's data, by member name
     holdings: Mapping[str, Reading[MemberContents]]
     components: tuple[Component, ...]
     component: Component | None
@@ -68,7 +69,8 @@ def decide_authority(evidence: Evidence) -> AuthorityDecision:
     """Decide which members provably have the latest data.
 
     Every member is compared with the running component, or with the most advanced member. Without a proof no
-    member is named as the newest, unless the only obstacle is members whose files give no position.
+    member is named as the newest, with one exception: if the only obstacle is members whose files give no
+    position ("illegible"), the newest of the other members are named, so that a person can choose.
     """
     decision = _explain_new_history(evidence, _compare_members(evidence))
     if decision.authority is Authority.PROVABLE:
@@ -77,7 +79,7 @@ def decide_authority(evidence: Evidence) -> AuthorityDecision:
         _illegible_members(evidence, decision) if decision.authority is Authority.UNDETERMINABLE else ()
     )
     others_agree = all(question.kind is Uncertainty.UNREAD for question in decision.questions)
-    # Members that serve under the zero UUID have gone on from any position that the others have.
+    # A server that is Primary under the zero UUID has no position, but may have newer data than all others.
     has_zero_uuid = any(serves_without_history(member) for member in evidence.members)
     if not illegible or not others_agree or has_zero_uuid:
         return replace(decision, illegible=illegible, leader="", newest=())
@@ -108,7 +110,9 @@ def _explain_new_history(evidence: Evidence, decision: AuthorityDecision) -> Aut
 def _illegible_members(evidence: Evidence, decision: AuthorityDecision) -> tuple[str, ...]:
     """Return the members whose position stays unknown although everything about them was read.
 
-    Return () if any read has failed or was not made, because another attempt might then tell more.
+    Return () if another attempt might tell more: a read has failed or was not made, or the running components
+    could not be identified. Also return () if a server is Primary under the zero UUID (an unknown history)
+    beside a regular component.
     """
     if any(
         question.kind in {Uncertainty.INVENTORY, Uncertainty.UNSETTLED} for question in decision.questions
@@ -120,6 +124,7 @@ def _illegible_members(evidence: Evidence, decision: AuthorityDecision) -> tuple
         if question.kind is Uncertainty.UNREAD
     ]
     members = [member for member in unknown if member is not None]
+    # A question that names no member is about servers of a component that did not answer.
     if len(members) < len(unknown) or any(component.view is None for component in decision.components):
         return ()
     has_zero_uuid = any(map(serves_without_history, members))
@@ -142,7 +147,8 @@ def _was_read(member: MemberEvidence) -> bool:
 def _compare_members(evidence: Evidence) -> AuthorityDecision:
     """Compare the members' data, for a cluster with several, one or no Primary components.
 
-    `leader` and `newest` are filled in as if no question were open; the caller clears them if necessary.
+    A component that is a new, empty cluster does not count. `leader` and `newest` are filled in as if no
+    question were open; the caller clears them if necessary.
     """
     running = components(evidence)
     empty = new_and_empty(evidence, running)
@@ -176,7 +182,9 @@ def _judge_split(
 ) -> AuthorityDecision:
     """Judge a cluster in which several Primary components accept writes.
 
-    The reference is the component that the operator directs clients to, or else the largest.
+    The reference is the component that the operator directs clients to, or else the largest, which is the
+    first in `running`. Members of other components count as having data of their own. The data of each
+    remaining member (`holdings`) is compared with every component. The split is added to `questions`.
     """
     questions.append(_split_question(evidence, running))
     with_clients = [component for component in running if evidence.cluster.primary in component.members]
@@ -195,7 +203,11 @@ def _judge_split(
 
 
 def _split_question(evidence: Evidence, running: tuple[Component, ...]) -> OpenQuestion:
-    """Report several components as a split-brain, unless they may be one component that was seen twice."""
+    """Report several components as a split-brain, unless they may be one component that was seen twice.
+
+    The servers are not queried at the same instant. If two views share a server, the component has changed
+    between the queries.
+    """
     if any(server.view is None for server in primary_servers(evidence).values()):
         text = "the components could not be told apart: not every server has a view of its component"
         return OpenQuestion(Uncertainty.UNSETTLED, text)
@@ -210,7 +222,11 @@ def _split_question(evidence: Evidence, running: tuple[Component, ...]) -> OpenQ
 
 
 def _combine_standings(standings: list[Standing]) -> Standing:
-    """Combine a member's standings against several components. Data in any of them counts as contained."""
+    """Reduce the results of comparing one member with each of several components to one standing.
+
+    CONTAINED wins, because data that any component has is not the member's alone. If no comparison shows that
+    the data is contained, missing, unusable or unknown, the member counts as having data of its OWN.
+    """
     for standing in (
         Standing.CONTAINED,
         Standing.EMPTY,
@@ -238,8 +254,8 @@ def _judge_one_component(
 ) -> AuthorityDecision:
     """Judge a cluster with one Primary component, by comparing every other member with that component.
 
-    `empty` has the members that run a new, empty cluster of their own. New questions are added to
-    `questions`.
+    `holdings` is what was read of each member's data. `empty` has the members that run a new, empty cluster
+    of their own. New questions are added to `questions`.
     """
     reference = _reference(evidence, component)
     if len(component.members) > component.size:
@@ -281,9 +297,12 @@ def _judge_one_component(
 def _left_in_former_history(
     evidence: Evidence, holdings: Mapping[str, Reading[MemberContents]], reference: tuple[str, ...]
 ) -> dict[str, Standing]:
-    """Return the members that differ from the reference only because a bootstrap has changed its UUID.
+    """Return the standing PRESUMED for members that still have the cluster's UUID from before a bootstrap.
 
-    That is no split brain. But the link rests on the operator's status, so they are captured all the same.
+    The operator's bootstrap can give the `reference` members a new UUID although they keep their data. A
+    member with the old UUID has not diverged if the bootstrapped member (`first`) had all its data. Only the
+    operator's status links the two UUIDs, so that is presumed and not proven: such a member is still captured
+    before it is overwritten.
     """
     first = evidence.member(evidence.cluster.chosen_pod)
     renumbered = [member.name for member in evidence.members if former_history(evidence, member)]
@@ -330,7 +349,8 @@ def _has_applied_everything(member: MemberEvidence | None, component: Component)
 def _is_only_listed_in_view(member: MemberEvidence, component: Component) -> bool:
     """Tell whether a member that reported no position is running and listed in the component's view.
 
-    If the member's files were read, they are better evidence, and the view is not used.
+    Such a member belongs to the component although it did not tell us so, and has no data of its own. If its
+    files were read, they are better evidence, and the answer is False.
     """
     if member.name in component.members or member.name not in component.names:
         return False
@@ -345,7 +365,8 @@ def _judge_outage(
 ) -> AuthorityDecision:
     """Judge a cluster without a Primary component, by comparing all members with the most advanced.
 
-    Each member that is unread, or may have data of its own, adds an open question to `questions`.
+    `holdings` is what was read of each member's data. Each member that is unread, or may have data of its
+    own, adds an open question to `questions`.
     """
     unknown = [
         unread_data_question(member, holdings[member.name])
@@ -406,7 +427,10 @@ def _position_of(reading: Reading[MemberContents]) -> Position | None:
 
 
 def _standing_without_reference(reading: Reading[MemberContents]) -> Standing:
-    """Return a member's standing when there is nothing to compare with: only its kind of data counts."""
+    """Return a member's standing when there is nothing to compare with: only its kind of data counts.
+
+    The kinds EMPTY, UNFINISHED and UNJOINED have a standing of the same name. Ordinary data is UNKNOWN.
+    """
     match reading:
         case Known(data) if data.kind is not DataKind.DATA:
             return Standing(data.kind.value)
@@ -425,9 +449,10 @@ class _Candidate(NamedTuple):
 def _most_advanced(evidence: Evidence, holdings: Mapping[str, Reading[MemberContents]]) -> _Candidate | None:
     """Return the most advanced member, or None if no member has a position.
 
-    Seqnos of different histories say nothing about each other, so the history ranks first: the history that
-    the operator has just begun, or else the most common. Among equals, the operator's primary wins. Files
-    that no server could open come last, whatever ``grastate.dat`` says.
+    A member whose files no server could open ranks last, whatever ``grastate.dat`` says. Next the history
+    decides, because seqnos of different histories cannot be compared: a history that the operator's bootstrap
+    has just begun is preferred, then the most common. Then the highest seqno wins; among equals, the
+    operator's primary, and then the lowest ordinal.
     """
     candidates = []
     for member in evidence.members:
@@ -452,6 +477,7 @@ def _most_advanced(evidence: Evidence, holdings: Mapping[str, Reading[MemberCont
 def _proves_divergence(questions: list[OpenQuestion]) -> bool:
     """Tell whether the open questions show diverged members, rather than just missing evidence."""
     kinds = {question.kind for question in questions}
+    # Nothing is proven if the members could not be listed, or the components could not be told apart.
     if kinds & {Uncertainty.INVENTORY, Uncertainty.UNSETTLED}:
         return False
     if kinds & {Uncertainty.TWO_COMPONENTS, Uncertainty.OTHER_HISTORY}:
@@ -471,7 +497,11 @@ def _conclude(
     newest: tuple[str, ...] = (),
     proof: str = "",
 ) -> AuthorityDecision:
-    """Build the decision: PROVABLE, with `proof` as its reason, only if no question is open."""
+    """Build the decision: PROVABLE, with `proof` as its reason, only if no question is open.
+
+    A member's standing is PRESUMED if it probably has no data of its own. That opens no question, but the
+    reason mentions it.
+    """
     if not questions:
         authority = Authority.PROVABLE
         reason = proof
