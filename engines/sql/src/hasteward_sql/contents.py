@@ -19,11 +19,13 @@ def of_databases(
 ) -> Contents:
     """List the databases of a backup, and their tables if `recursive` or if `place` names a database.
 
-    `sizes` has the bytes of each database in the dump. `place` narrows the list: (), (database,) or
-    (database, table).
+    `sizes` has the bytes of each database in the dump, and `tables_of` lists a database's tables. `place`
+    narrows the list: (), (database,) or (database, table). `offers` names the options with which a restore
+    can select a part of this backup.
     """
 
     def items() -> Iterator[Item]:
+        """Yield each database that `place` selects, followed by its tables if they are asked for."""
         for name, size in sizes.items():
             if place and place[0] != name:
                 continue
@@ -38,7 +40,8 @@ def of_databases(
 def table_item(database: str, name: str, *, dumped: int | None, on_disk: int | None, emptied: bool) -> Item:
     """Return a table's entry in the listing of a backup. `name` is as ``--table`` takes it.
 
-    If its size in the dump is unknown, the server's estimate is shown. `emptied` means saved without rows.
+    The size is its bytes in the dump (`dumped`), or else the server's estimate (`on_disk`). An `emptied`
+    table was saved without rows, so no restore options are suggested for it.
     """
     if emptied:
         return Item(name, "table", (database, name), note=WITHOUT_ROWS)

@@ -1,4 +1,4 @@
-"""What the gaps of all database servers share. Pure."""
+"""Warnings about data that a dump lacks (gaps), and their hints, for all database servers. Pure."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ ARCHIVE_SECONDS = 24 * 3600
 
 
 def stale(cause: Literal["delay", "pause", "source", "lag"], why: str, remedy: str = "") -> Gap:
-    """Return the gap for a dump taken from a replica with old data.
+    """Return the warning (a gap) that a dump was taken from a replica with old data.
 
-    The `cause` is the gap's subject, so that accepting a configured delay does not also accept an outage.
+    A user accepts a gap by its code and subject. The `cause` is the subject, so that accepting a configured
+    delay does not also accept an outage.
     """
     hint = "; or ".join(filter(None, (remedy, "back up the primary")))
     return Gap("dump.stale", f"the dump may lack recent commits: {why}", subject=cause, hint=hint)

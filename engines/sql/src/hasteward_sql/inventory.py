@@ -16,19 +16,23 @@ class LineInventory:
     """Base of the `hasteward.Inventory` implementations that read a dump line by line."""
 
     def __init__(self) -> None:
+        #: all objects of the dump by name, and the object whose lines are being read
         self._things: dict[str, DumpObject] = {}
         self._thing = DumpObject()
+        #: the function that reads the current section
         self._take: Take = ignored
+        #: the pieces of an incomplete last line
         self._rest: list[bytes] = [b""]
 
     def begin(self, kind: str, name: str) -> None:
-        """Start a section."""
+        """Finish the dump's previous section, and choose the function that reads the next one."""
         self._finish()
         self._thing = DumpObject()
         self._take = self._entered(kind, name)
 
     def write(self, data: bytes | memoryview) -> None:
         """Read the whole lines, and keep an incomplete one until the rest arrives."""
+        # Only collect the pieces of a very long line. Joining them for every chunk would take quadratic time.
         if len(self._rest[0]) > _LONG and b"\n" not in (piece := bytes(data)):
             self._rest.append(piece)
         else:
@@ -61,7 +65,7 @@ class LineInventory:
 
 
 def ignored(_data: bytes) -> bytes:
-    """Discard data that is not compared."""
+    """Read a section that is not compared: discard its data, and leave no incomplete line to carry over."""
     return b""
 
 
@@ -81,6 +85,7 @@ def find_heading(lines: bytes, title: Callable[[bytes], str]) -> tuple[int, int]
 
     Return the start and end offsets of its TEXT, or (-1, -1) if there is none.
     """
+    # `at` is the start of a comment line. It is also 0 if find() fails, hence the second test of the loop.
     at = 0 if lines.startswith(b"-- ") else lines.find(b"\n-- ") + 1
     while at or lines.startswith(b"-- "):
         end = lines.find(b"\n", at)

@@ -142,8 +142,9 @@ def _free_memory(
 ) -> int | None:
     """Return the least free memory of the host (the first group), the cgroups and the pod; None if unknown.
 
-    A load fills the server's `buffers`, which count against a limit only once they are touched. The shared
-    memory in use is taken for the part that is touched already.
+    `groups` are the parsed memory figures, and `contained` is set in a container. `buffers` is the size of
+    the server's cache. A load will fill it, so the part that is not in use yet (estimated as `buffers` minus
+    the shared memory) does not count as free.
     """
     free = [kib * 1024 for kib in groups[0].get("MemAvailable:", [])]
     cgroup_limits = []
@@ -158,6 +159,7 @@ def _free_memory(
     if isinstance(pod_limit, Known) and all(pod_limit.value < limit for limit in cgroup_limits):
         # no cgroup tells what is in use, so half of what the buffers leave counts as free
         free.append((pod_limit.value - buffers) // 2)
+    # "memory.max max" was parsed into an empty list.
     is_unlimited = any(group.get("memory.max") == [] for group in groups)
     if contained and isinstance(pod_limit, Unread) and not (cgroup_limits or is_unlimited):
         return None  # the container may have a limit that could not be read
@@ -184,17 +186,22 @@ def choose_session_count(
     """
     if asked:
         return max(1, min(asked, connections - 1))
+    # Leave half of the free connections and memory to others, and on a busy server half of the cores.
     cores = machine.cores or _UNKNOWN_CORES
     limits = [_MAX_SESSIONS, math.ceil(cores / 2) if busy else cores, connections // 2]
     if machine.memory is not None:
         limits.append(machine.memory // 2 // (sort_bytes + _SESSION_BYTES))
     elif machine.contained:
+        # The container's memory limit is unknown, and more sessions could exceed it.
         limits.append(1)
     return max(1, min(limits))
 
 
 def sort_memory(machine: Machine, count: int) -> int:
-    """Return the bytes that each of `count` sessions can safely use to build an index; 0 if unknown."""
+    """Return the bytes that each of `count` sessions can safely use to build an index; 0 if unknown.
+
+    The sessions share a quarter of the free memory, and none gets more than 1 GiB.
+    """
     return min(1024 * MIB, (machine.memory or 0) // 4 // count)
 
 

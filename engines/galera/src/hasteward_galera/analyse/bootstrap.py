@@ -61,6 +61,7 @@ def choose_bootstrap_member(
     if verdict.components:
         running = " and ".join(str(component) for component in verdict.components)
         return NoChoice(f"a Primary component runs: {running}")
+    # Illegible members were read but give no position. Reading again cannot help, so the user may decide.
     user_overrides = verdict.illegible and wanted and force
     if verdict.authority is Authority.UNDETERMINABLE and not user_overrides:
         return NoChoice(verdict.reason)
@@ -70,6 +71,7 @@ def choose_bootstrap_member(
     data = _usable_data(evidence, verdict, name)
     if isinstance(data, NoChoice):
         return data
+    # Compare the others with the chosen member alone. Data that it may lack must be captured (backed up).
     standings = compare_all(verdict.holdings, _NO_DATA, {name: Standing.IN})
     captures = tuple(other for other, standing in standings.items() if not standing.holds_nothing_else)
     contested = tuple(other for other in captures if standings[other] is not Standing.UNFINISHED)
@@ -98,6 +100,7 @@ def _usable_data(evidence: Evidence, decision: AuthorityDecision, name: str) -> 
             return NoChoice(f"no server can start on the files of {name}: {member.recovered.proof}")
     if isinstance(data, Known) and _has_data(data):
         return data.value
+    # An illegible member's files were read but give no position. It can start a new history with them.
     if name in decision.illegible:
         return MemberContents(DataKind.UNJOINED)
     return NoChoice(f"{name} has no usable data of a Galera cluster")
@@ -110,6 +113,7 @@ def _has_data(data: Reading[MemberContents]) -> bool:
 
 def _best_candidate(evidence: Evidence, decision: AuthorityDecision) -> str:
     """Return the most advanced member. Among members with equal data, prefer one with free space."""
+    # In an outage, the member with the standing IN is the most advanced, with which all others were compared.
     leader = next(member for member, standing in decision.standings.items() if standing is Standing.IN)
     candidates = [*_operator_favourites(evidence, decision), leader, *decision.newest]
     return next((name for name in candidates if not is_full(evidence.member(name))), leader)
@@ -118,7 +122,8 @@ def _best_candidate(evidence: Evidence, decision: AuthorityDecision) -> str:
 def _operator_favourites(evidence: Evidence, decision: AuthorityDecision) -> list[str]:
     """Return the newest members in the order in which a running recovery of the operator prefers them.
 
-    If we start the member that it has chosen, we need not wait until it gives up.
+    If we start the member that it has chosen, we need not wait until it gives up. The list is empty if no
+    recovery is running, or if it has not read any member's state yet.
     """
     facts = evidence.cluster
     if not facts.latched or not facts.state or facts.idle:
@@ -130,7 +135,8 @@ def _operator_favourites(evidence: Evidence, decision: AuthorityDecision) -> lis
 def operator_agrees(facts: ClusterFacts, member: str, position: Position | None) -> bool:
     """Tell whether the operator's recovery has chosen this member, and will not start it at another position.
 
-    It writes the position that it has noted into ``grastate.dat``, even if the member has served since.
+    Then a repair need not wait for that recovery to end. The position matters because the operator writes the
+    position from its status into ``grastate.dat``, even if the member has served since.
     """
     if facts.chosen_pod != member or facts.forced_pod:
         return False

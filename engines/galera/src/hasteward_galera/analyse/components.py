@@ -81,7 +81,10 @@ def cannot_accept_writes(member: MemberEvidence) -> bool:
 
 
 def servers_keep_starting(evidence: Evidence) -> bool:
-    """Tell whether no server is Primary, and the kubelet starts or stops servers that wait for one."""
+    """Tell whether no server is Primary, and the kubelet starts or stops servers that wait for one.
+
+    The members' files cannot be read reliably then, because a server may start on them at any moment.
+    """
     if primary_servers(evidence):
         return False
     return any(cannot_accept_writes(member) or _pod_is_being_replaced(member) for member in evidence.members)
@@ -158,7 +161,8 @@ def members_by_load(evidence: Evidence, component: Component) -> list[str]:
 def new_and_empty(evidence: Evidence, running: tuple[Component, ...]) -> tuple[Component, ...]:
     """Return the components that have a new history and no data, provided another component has data.
 
-    A reseeded member with a leftover bootstrap file starts such a cluster of its own.
+    A reseeded member with a leftover bootstrap file starts such a cluster of its own. It has nothing to lose,
+    so it must not count as a side of a split-brain.
     """
     empty = tuple(component for component in running if _is_empty(evidence, component))
     uuids_with_data = {component.uuid for component in running if component not in empty}

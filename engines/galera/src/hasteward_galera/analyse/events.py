@@ -19,7 +19,7 @@ class EventFault(Enum):
 
     NO_HOLDER = auto()
     HELD_BY_REPLICA = auto()
-    #: the scheduler is off on its holder, and on on another member
+    #: the scheduler is off on its holder, but runs on another member
     HOLDER_NOT_SCHEDULING = auto()
     #: the scheduler is off everywhere, which is the server's default
     NO_SCHEDULER = auto()
@@ -64,6 +64,7 @@ def _fault_of(
     being_created_or_dropped = len(statuses) < len(servers)
     if being_created_or_dropped or "DISABLED" in statuses.values():
         return None
+    # An event is ENABLED only on its holder, the server on which it was last created or altered.
     holders = {name for name, status in statuses.items() if status == "ENABLED"}
     scheduling = {name for name, server in servers.items() if server.scheduler == "ON"}
     if not holders:

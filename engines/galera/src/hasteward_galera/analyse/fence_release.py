@@ -38,7 +38,11 @@ def members_without_pod(evidence: Evidence) -> list[MemberEvidence]:
 
 
 def data_at_risk(evidence: Evidence, decision: AuthorityDecision) -> DataAtRisk | None:
-    """Return what removing the fence would put at risk, or None if no unique data would be lost."""
+    """Return what removing the fence would put at risk, or None if no unique data would be lost.
+
+    The fence (the suspension and our scheduling gate) keeps stopped members from starting. Without it, the
+    operator recovers a cluster that is down, or the stopped members join a cluster that serves.
+    """
     if is_down(evidence):
         why = _why_recovery_is_unsafe(evidence, decision)
         if not why:
@@ -75,13 +79,16 @@ def _loses_by_joining(member: MemberEvidence, evidence: Evidence, decision: Auth
     standing = decision.standings[member.name]
     if _is_dispensable(standing) or (isinstance(member.files, Known) and not member.files.value.schemas):
         return False
-    # Without a gate, the member was compared with this cluster before it was stopped. A read that fails
-    # now does not refute that comparison.
+    # A failed read is excused if there is no gate: the member was then compared with this cluster before it
+    # was stopped. Files that were read but give no position (illegible) are never excused.
     return standing is not Standing.UNKNOWN or member.name in decision.illegible or evidence.gated
 
 
 def would_stop_all(evidence: Evidence) -> bool:
-    """Tell whether the operator, once resumed, would stop a cluster that serves in order to recover it."""
+    """Tell whether the operator, once resumed, would stop a cluster that serves in order to recover it.
+
+    It does so while GaleraReady is False (`latched`), unless it is just finishing a successful recovery.
+    """
     resumed = replace(evidence, cluster=replace(evidence.cluster, suspended=False))
     return (
         evidence.cluster.latched

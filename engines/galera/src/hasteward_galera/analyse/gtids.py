@@ -37,9 +37,13 @@ def compare(
         same_origin = [other.number for other in on_primary if other.server == gtid.server]
         if any(number >= gtid.number for number in same_origin):
             continue
+        # Of all that the primary once replicated it knows only the last GTID, so it may have had earlier
+        # ones.
         replicated_past = any(other.number > gtid.number for other in applied)
         ahead = bool(on_primary) and all(other.number <= gtid.number for other in on_primary)
         may_predate = _predates_promotion(gtid, primary, start or BinlogStart(), default=older)
+        # A promotion can erase even that GTID. So an older GTID stays unknown, unless the primary's remaining
+        # GTIDs show that it never got that far.
         if replicated_past or (may_predate and not (applied or same_origin or ahead)):
             unknown.append(gtid)
         else:
@@ -50,7 +54,8 @@ def compare(
 def _predates_promotion(gtid: Gtid, primary: ReplicationFacts, start: BinlogStart, *, default: bool) -> bool:
     """Tell whether `gtid` dates from before the primary's promotion; `default` if its logs cannot tell.
 
-    In its first term, the primary has given every number from `start` on to a transaction of its own.
+    `start` is where the primary's binary logs begin. From that number on, the primary has written all
+    transactions itself. A lower number is older than the promotion, unless earlier logs were purged.
     """
     for oldest in start.gtids:
         if (oldest.domain, oldest.server) != (gtid.domain, primary.server_id):

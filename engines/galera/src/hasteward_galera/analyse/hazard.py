@@ -28,6 +28,7 @@ def hazard_of(evidence: Evidence, decision: AuthorityDecision, *, down: bool) ->
         return ""
     if facts.suspended and not _recovery_continues(evidence):
         return ""
+    # GaleraReady is False, so the recovery has begun.
     if facts.latched:
         # once the chosen member serves, the others keep their data until they join it
         stranded = stranded_member(evidence)
@@ -35,6 +36,7 @@ def hazard_of(evidence: Evidence, decision: AuthorityDecision, *, down: bool) ->
             standing.holds_nothing_else for name, standing in decision.standings.items() if name != stranded
         )
         return why_bootstrap_is_unsafe(evidence, decision) if down or at_stake else ""
+    # No recovery runs yet. It is imminent only if it is enabled and the cluster is known to be down.
     if not down or not facts.recovery_enabled or possible_writers(evidence):
         return ""
     return why_bootstrap_is_unsafe(evidence, decision) or _unread_flag_hazard(evidence)
@@ -49,7 +51,11 @@ def _unread_flag_hazard(evidence: Evidence) -> str:
 
 
 def why_bootstrap_is_unsafe(evidence: Evidence, decision: AuthorityDecision) -> str:
-    """Return why the member that the operator would bootstrap may lack data; "" if no reason is known."""
+    """Return why the member that the operator would bootstrap may lack data; "" if no reason is known.
+
+    The checks follow the operator's order of choice: a forced pod, the member with `safe_to_bootstrap`, and
+    then the highest seqno.
+    """
     facts = evidence.cluster
     newest = () if decision.components else decision.newest
     if facts.forced_pod:
@@ -91,7 +97,11 @@ def _flag_choice_hazard(evidence: Evidence, flagged: MemberEvidence, newest: tup
 
 
 def unread_flags(evidence: Evidence) -> list[str]:
-    """Return the stopped members whose `safe_to_bootstrap` neither we nor the operator have read."""
+    """Return the stopped members whose `safe_to_bootstrap` neither we nor the operator have read.
+
+    The operator would follow such a flag unchecked. Once its recovery is past reading the flags, none is
+    returned. The flag of a server that `only_waits` for a Primary component is known from its log.
+    """
     facts = evidence.cluster
     if facts.latched and not reads_states(evidence):
         return []

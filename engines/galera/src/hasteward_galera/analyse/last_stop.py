@@ -28,7 +28,11 @@ class LastStopProof(StrEnum):
 
 
 def flagged_member(evidence: Evidence) -> MemberEvidence | None:
-    """Return the member that the operator bootstraps, or will, because it has `safe_to_bootstrap`."""
+    """Return the member that the operator bootstraps, or will, because it has `safe_to_bootstrap`.
+
+    Once the operator has chosen a member, only that member is considered. A member that this run has already
+    proven to have stopped last counts even if its flag is no longer visible. Return None if there is none.
+    """
     facts = evidence.cluster
     for member in evidence.members:
         if facts.chosen_pod not in {"", member.name}:
@@ -50,7 +54,11 @@ def stopped_last(evidence: Evidence, candidate: MemberEvidence) -> LastStopProof
 
 
 def members_at_stake(evidence: Evidence, first: MemberEvidence) -> list[MemberEvidence]:
-    """Return the members that still have their own data, which they lose when they join `first`."""
+    """Return the members that still have their own data, which they lose when they join `first`.
+
+    `first` is the member that starts the cluster. All others are at stake, except for those that have already
+    joined it after the operator's bootstrap.
+    """
     others = [member for member in evidence.members[: evidence.cluster.replicas] if member is not first]
     if first.name != evidence.cluster.chosen_pod:
         return others
@@ -60,7 +68,11 @@ def members_at_stake(evidence: Evidence, first: MemberEvidence) -> list[MemberEv
 
 
 def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidence) -> LastStopProof:
-    """Try to prove that the candidate has all the data that `other` had when `other` stopped."""
+    """Try to prove that the candidate has all the data that `other` had when `other` stopped.
+
+    There are two proofs: the candidate's position is not lower, or it was still in the component when `other`
+    shut down cleanly. Another history, a bootstrap flag on `other`, or a sign of a split refutes the claim.
+    """
     candidate_stop = stop_of(evidence, candidate)
     other_stop = stop_of(evidence, other)
     if candidate_stop is None or other_stop is None:
@@ -71,9 +83,10 @@ def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidenc
         return LastStopProof.MISSING
     if _went_on_without(candidate.name, candidate_stop, other_stop) or _missed_a_view(evidence, other_stop):
         return LastStopProof.REFUTED
+    # A lower position was refuted above, so a known position is high enough.
     if candidate_stop.position is not None:
         return LastStopProof.PROVEN
-    # Members that were killed together also name each other, whichever had more data.
+    # Only a clean shutdown shows the order: members that were killed together are in each other's last view.
     left_before = other_stop.view is not None and _was_shut_down(other)
     return LastStopProof.PROVEN if left_before else LastStopProof.MISSING
 
@@ -126,6 +139,7 @@ def stop_of(evidence: Evidence, member: MemberEvidence) -> LastStop | None:
     """
     facts = evidence.cluster
     is_chosen = member.name == facts.chosen_pod
+    # Once the operator has bootstrapped the member, its server and files no longer show where it stopped.
     has_gone_on = is_chosen and (_is_in_component(evidence, member) or former_history(evidence, member))
     stops = []
     data = contents_of(member)
@@ -170,7 +184,11 @@ def _has_bootstrap_flag(member: MemberEvidence, facts: ClusterFacts) -> bool:
 
 
 def _went_on_without(name: str, stop: LastStop, other_stop: LastStop) -> bool:
-    """Tell whether another member continued their history without member `name`, which stopped at `stop`."""
+    """Tell whether another member continued their history without member `name`, which stopped at `stop`.
+
+    If so, `name` may lack commits. Any of three signs counts: `name` is not in the other's last view; `name`
+    ran alone, and the other got past the seqno at which they parted; or the other's position is higher.
+    """
     if other_stop.position is None or other_stop.uuid != stop.uuid:
         return False
     if other_stop.view is not None and not _were_together(name, stop, other_stop):
@@ -183,10 +201,11 @@ def _went_on_without(name: str, stop: LastStop, other_stop: LastStop) -> bool:
 
 
 def _missed_a_view(evidence: Evidence, stop: LastStop) -> bool:
-    """Tell whether another member saw a new component form between this stop's last view and its seqno.
+    """Tell whether the member that ended at `stop` has missed a membership change that another member saw.
 
-    The member that stopped has no record of that component. So either it ran beside the component in a split,
-    or it was killed and its view is outdated.
+    The change was missed if it lies between the seqno at which this member's last view formed (`view_since`)
+    and its final seqno. Then the member either ran apart in a split, or was killed with an outdated view. In
+    both cases its view proves nothing.
     """
     if stop.view_since is None or stop.position is None:
         return False
@@ -216,7 +235,11 @@ def _was_shut_down(member: MemberEvidence) -> bool:
 
 
 def _is_in_component(evidence: Evidence, member: MemberEvidence) -> bool:
-    """Tell whether the member's server is in a Primary component. It joins before it opens its socket."""
+    """Tell whether the member's server is in a Primary component.
+
+    A server joins before it opens its socket. So a running server without a socket counts too, if its log or
+    another server's view shows that it has joined.
+    """
     server = server_of(member)
     if server is not None:
         return server.primary

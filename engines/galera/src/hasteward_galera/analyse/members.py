@@ -74,7 +74,8 @@ def assess(
 ) -> Assessment:
     """Assess one member: its health, the evidence, and the repair that it needs.
 
-    `conflict` is the result of `find_conflict`. `outage` is set if no server is Primary.
+    `conflict` says why a second cluster may be accepting writes, or is "". `outage` is set if no server is
+    Primary.
     """
     standing = decision.standings[member.name]
     state = _member_health(member, standing, conflict)
@@ -88,6 +89,7 @@ def assess(
     missing = state.missing
     if outage is not None and missing and _is_unread_for_outage(member):
         missing = ("its files",) if position else ("its position",)
+    # Blank means no files at all, as opposed to a server or data directory without user schemas.
     is_blank = (
         standing is Standing.EMPTY and not isinstance(member.files, Known) and server_of(member) is None
     )
@@ -125,6 +127,7 @@ def cause_of(member: MemberEvidence) -> str:
     """Return why the member's server has exited or hangs, by its pod, log or files; "" if unknown."""
     if isinstance(member.pod, Known) and member.pod.value.out_of_memory and not member.pod.value.ready:
         return "its server was killed at its memory limit (OOMKilled)"
+    # In an outage every server exits for want of a Primary component, so any other cause says more.
     only_waited = member.found_nobody and not (member.disk_full or member.logs_damage)
     if member.cause and not only_waited:
         return f"its log says: {member.cause}"
@@ -224,9 +227,11 @@ def _data_at_risk(
 ) -> Branch | None:
     """Describe what overwriting the member would lose, or return None if it would lose nothing.
 
-    Galera has no commit count, so any data of its own counts. If the members have diverged, the user may
-    keep any side, so the members of the reference have something to lose too.
+    The number of commits is always None, because Galera cannot count them. If no side is proven right, the
+    user may keep any, so even the side that the others were compared with (IN) has something to lose.
+    `former_uuid` is set if a bootstrap has changed the member's UUID.
     """
+    # Some members' data gives no position (illegible), and no other member is known to be the newest.
     has_no_leader = bool(decision.illegible) and not decision.newest
     any_side_may_win = decision.authority is Authority.DIVERGED or has_no_leader
     if standing.holds_nothing_else and not (any_side_may_win and standing is Standing.IN):

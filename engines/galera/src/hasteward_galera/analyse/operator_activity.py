@@ -41,6 +41,7 @@ def work_of(evidence: Evidence) -> OperatorWork | None:
     facts = evidence.cluster
     if facts.suspended:
         return None
+    # GaleraReady is False, so the operator is in a recovery.
     if facts.latched:
         # The operator restarts every member that is not Synced. Its message still shows failures from
         # before the bootstrap, so only a failed restart counts here.
@@ -61,6 +62,7 @@ def stranded_member(evidence: Evidence) -> str:
     """Return the member that the operator has bootstrapped, if it was restarted after others had joined it.
 
     With its bootstrap file it cannot rejoin, and the operator's next pass would make it a second cluster.
+    Return "" if there is no such member.
     """
     bootstrapped = evidence.member(evidence.cluster.chosen_pod)
     serving = components(evidence)

@@ -72,6 +72,7 @@ def outage_of(evidence: Evidence, decision: AuthorityDecision) -> Outage | None:
         return None
     if any(serves_by_probe(member) for member in evidence.members):
         return None
+    # The network is partitioned if every server answers, but none of them sees all members.
     apart = [server is not None and server.size < len(servers) for server in servers]
     return Outage(
         choose_bootstrap_member(evidence, decision), recovery_of(evidence, decision), partitioned=all(apart)
@@ -79,7 +80,11 @@ def outage_of(evidence: Evidence, decision: AuthorityDecision) -> Outage | None:
 
 
 def recovery_of(evidence: Evidence, decision: AuthorityDecision) -> Recovery:
-    """Assess the operator's recovery of a cluster that has no Primary component."""
+    """Assess the operator's recovery of a cluster that has no Primary component.
+
+    The result decides whether a repair leaves the cluster to the operator. The recovery has begun once
+    GaleraReady is False (`latched`).
+    """
     facts = evidence.cluster
     if work_of(evidence) is OperatorWork.CREATING:
         return Recovery(RecoveryStatus.UNDER_WAY)
@@ -163,6 +168,7 @@ def _failed_step(evidence: Evidence) -> str:
         return f"it starts the cluster from {first.name}, whose server has ended: {first.cause}"
     if message := failed_recovery(facts):
         return f"its recovery has failed: {message}"
+    # The time since the operator chose its bootstrap member is infinite if it has not chosen yet.
     seconds = facts.bootstrap_seconds
     if _START_SECONDS < seconds < math.inf:
         return f"{facts.bootstrap_pod} has not started the cluster in {seconds // 60:.0f} minutes"
@@ -181,6 +187,7 @@ def _does_not_start(member: MemberEvidence) -> bool:
 
 def _why_unsafe(evidence: Evidence, decision: AuthorityDecision) -> str:
     """Return why the operator's recovery would lose data, or "" if no reason is known."""
+    # These members' files were read but give no position, so the operator cannot rank them either.
     if decision.illegible:
         return (
             f"it would wait for {listed(decision.illegible)} for ever, or overwrite its files without a copy"

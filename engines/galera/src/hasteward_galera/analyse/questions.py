@@ -75,7 +75,11 @@ def why_unknown(member: MemberEvidence, reading: Reading[MemberContents]) -> str
 def own_data_question(
     member: MemberEvidence, reading: Reading[MemberContents], reference_name: str, reference_uuid: str
 ) -> OpenQuestion:
-    """Return the open question about a member that has, or may have, data that the reference lacks."""
+    """Return the open question about a member that has, or may have, data that the reference lacks.
+
+    The reference is the component or member that it was compared with. The text says why containment is not
+    proven: the history differs, or no server process of its last component went on into the reference.
+    """
     match reading:
         case Known(data) if data.uuid != reference_uuid:
             text = f"{member.name} has another history ({data.position or data.uuid}) than {reference_name}"
@@ -108,6 +112,7 @@ def unread_data_question(member: MemberEvidence, reading: Reading[MemberContents
     pod = member.pod
     is_stopped = isinstance(pod, Absent) or (isinstance(pod, Known) and _has_ended(pod.value))
     reason = member.files.reason if isinstance(member.files, Unread) else ""
+    # These two reasons mean that the read was skipped: it needs --deep, or a server that is kept stopped.
     read_was_tried = BY_HELPER not in reason and BY_STOP not in reason
     pvc_is_unused = isinstance(member.claim, Known) and not member.claim.value.users
     if is_stopped and read_was_tried and pvc_is_unused and not isinstance(member.files, Known):

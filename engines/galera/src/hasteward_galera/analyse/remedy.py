@@ -46,6 +46,7 @@ def remedy_of(
     if health is Health.HEALTHY:
         return Remedy(Remediation.NONE)
     work = work_of(evidence)
+    # The operator's work explains an unready member, but fixes neither diverged data nor a full volume.
     if work is not None and standing is not Standing.OWN and not is_full(member):
         return _wait(work)
     if outage is not None:
@@ -73,6 +74,7 @@ def _remedy_beside_component(
         case Known(pod):
             inside = (other for other in evidence.members if decision.standings[other.name] is Standing.IN)
             peers = [other for other in inside if other is not member]
+            # A reseed replaces files without a position, unless the volume is too small for the copy.
             if member.name in decision.illegible and not member.too_small:
                 return Remedy(Remediation.RESEED, "its files give no position")
             if pod.alive and not waits_for_space(member):
@@ -215,6 +217,7 @@ def _remedy_in_outage(member: MemberEvidence, decision: AuthorityDecision, outag
 def _remedy_without_choice(member: MemberEvidence, decision: AuthorityDecision, start: NoChoice) -> Remedy:
     """Return the remedy NONE, with advice, for an outage in which no bootstrap member could be chosen."""
     standing = decision.standings[member.name]
+    # This is the most advanced member. The user may choose it, and give up what only the others have.
     if standing is Standing.IN and decision.authority is Authority.PROVABLE:
         advice = f"to start the cluster from it nevertheless: --promote {member.ordinal} --force"
         return Remedy(Remediation.NONE, f"{start.reason}; {advice}")

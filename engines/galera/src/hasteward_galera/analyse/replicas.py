@@ -139,8 +139,11 @@ def compare_with_primary(evidence: ReplicationEvidence, member: ReplicationMembe
 def _may_have_older_gtids(evidence: ReplicationEvidence, member: ReplicationMember) -> bool:
     """Tell whether the member may have kept GTIDs from before the last change of the primary.
 
-    When the operator points a server with a binary log to a new primary, it erases that log (before 26.10),
-    or keeps it and switches the server to slave_pos. So a replica with current_pos began with an empty log.
+    The primary may have forgotten such GTIDs, so they do not prove an errant transaction.
+
+    When the operator points a server to a new primary, it either erases the server's binary log (before
+    26.10), or keeps the log and switches the server to slave_pos. So old GTIDs remain on a server that was
+    never pointed there, on a server with slave_pos, and wherever the configuration keeps binary logs.
     """
     settings = evidence.cluster.replica
     if "PrimarySwitched" not in evidence.cluster.conditions:

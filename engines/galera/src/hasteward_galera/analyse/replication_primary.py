@@ -30,6 +30,7 @@ def operator_work(facts: ClusterFacts) -> str:
         applies = name != "Updated" or facts.updating
         if applies and condition.seconds < max_seconds and "Error" not in condition.reason:
             return description
+    # The age of the oldest condition stands for the age of the cluster.
     age = max((condition.seconds for condition in facts.conditions.values()), default=0)
     is_new = "ReplicationConfigured" not in facts.conditions and age < _CREATING_SECONDS
     return "is creating the cluster" if is_new else ""

@@ -31,7 +31,9 @@ def is_exhausted(volume: Volume) -> bool:
 def is_full(member: MemberEvidence | None) -> bool:
     """Tell whether the member's server cannot write for lack of space.
 
-    A disk-full error in its log no longer counts once there is enough space again.
+    That is so if the volume is exhausted, too small for the cluster's data, or has less free space than a
+    file that the server failed to create (`refused_bytes`). A disk-full error in the log counts if the volume
+    was not measured, or is still almost full.
     """
     if member is None:
         return False
@@ -58,7 +60,10 @@ def waits_for_space(member: MemberEvidence) -> bool:
 
 
 def would_fit(member: MemberEvidence, donor: MemberEvidence | None) -> bool:
-    """Tell whether the data of `donor` is known to fit on the member's volume, once that is emptied."""
+    """Tell whether the data of `donor` is known to fit on the member's volume, once that is emptied.
+
+    There must also be space for any cache file that the server has failed to create (`refused_bytes`).
+    """
     volume = member.volume
     space = volume.value.used + volume.value.free if isinstance(volume, Known) else 0
     return fits(donor, space - member.refused_bytes)

@@ -132,7 +132,8 @@ def _data_of_stopped(
 ) -> Reading[MemberContents]:
     """Determine the data of a stopped member from its files.
 
-    The position recovered from InnoDB takes precedence over ``grastate.dat``, which can be edited.
+    The position recovered from InnoDB takes precedence over ``grastate.dat``, which can be edited. Schemas
+    for which neither has a position are UNJOINED: data without a Galera history. `source` labels the result.
     """
     grastate = files.grastate
     has_zero_uuid = grastate is not None and grastate.uuid == ZERO

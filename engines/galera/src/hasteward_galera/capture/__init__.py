@@ -48,9 +48,10 @@ class StoppedMember:
 
 
 class _CheckingSink:
-    """A sink that calls `check` every few seconds."""
+    """A sink that calls `check` every few seconds, so that a long capture ends early if a server starts."""
 
     def __init__(self, context: EngineContext, sink: DumpSink, check: Callable[[], None]) -> None:
+        """Wrap `sink`. `check` raises if a server may have started on the files that are being captured."""
         self._clock = context.clock
         self._sink = sink
         self._check = check
@@ -61,7 +62,10 @@ class _CheckingSink:
         return self._sink.position
 
     def write(self, data: bytes | memoryview) -> None:
-        """Write the data, and run the check if it is due. A check that cannot be made is skipped."""
+        """Write the data, and check every few seconds that no server has started on the captured files.
+
+        A check that cannot be made is skipped.
+        """
         self._sink.write(data)
         if self._clock.monotonic() - self._checked_at > _CHECK_SECONDS:
             with contextlib.suppress(DependencyError):  # a failed request must not waste hours of work

@@ -124,8 +124,8 @@ def collect(
     """Read the MariaDB, its StatefulSet, pods, PVCs and servers; with --deep also stopped members' files.
 
     A deep read is repeated if members were restarting meanwhile. `facts` is the MariaDB, if the caller has
-    just read it. `watch` is called after the files are read. Raises InvalidInput if the cluster does not
-    exist.
+    just read it. `watch` is called after the files are read, so that a repair can raise if the servers were
+    not kept stopped. Raises InvalidInput if the cluster does not exist.
     """
     evidence = _collect_once(context, cluster, facts or read_cluster(context, cluster), watch)
     if context.depth < Depth.DEEP:
@@ -148,10 +148,10 @@ def collect(
 
 
 def _can_wait_for_restarts(evidence: Evidence) -> bool:
-    """Return whether there is time to wait until the files of restarting members can be read.
+    """Return whether a deep triage can afford to wait until restarting members' files can be read.
 
-    Waiting helps, because the back-off of a crash loop doubles, and the operator's recovery Jobs end behind
-    our scheduling gate. But there is no time while the operator starts the members of a recovered cluster.
+    It can if the cluster serves and the operator is not recovering it, or if our scheduling gate keeps all
+    members stopped. Waiting helps, because the pauses of a crash loop grow and recovery Jobs end.
     """
     is_serving = bool(components(evidence)) and work_of(evidence) is not OperatorWork.RECOVERING
     return is_serving or is_stopped_behind_gate(evidence)
@@ -163,7 +163,11 @@ def _needs_stop(member: MemberEvidence) -> bool:
 
 
 def _was_restarting(member: MemberEvidence) -> bool:
-    """Return whether the member's server was started or stopped during the read."""
+    """Return whether the member seems to have been caught in a restart, so that another read may tell more.
+
+    The signs are files that were in use, a restarted container that ran no command, and a starting server
+    that a leftover bootstrap file is about to make exit.
+    """
     if _needs_stop(member):
         return True
     if not isinstance(member.pod, Known) or member.pod.value.ready:
@@ -176,7 +180,11 @@ def _was_restarting(member: MemberEvidence) -> bool:
 def _collect_once(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, watch: Callable[[], None]
 ) -> Evidence:
-    """Read all evidence about the cluster once. Raises InvalidInput if the MariaDB does not use Galera."""
+    """Read all evidence about the cluster once. Raises InvalidInput if the MariaDB does not use Galera.
+
+    `watch` is called after the files are read, so that a repair can raise if the servers were not kept
+    stopped.
+    """
     if not facts.galera:
         raise InvalidInput(
             f"MariaDB {cluster.namespace}/{cluster.name}: {SINGLE_SERVER}",
@@ -198,6 +206,7 @@ def _collect_once(
         _initial_evidence(context, cluster, facts, inventory, name)
         for name in _member_names(cluster, facts, inventory)
     )
+    # A role that may only view objects can query no server. Health is then judged by the readiness probes.
     if isinstance(secret, Forbidden) and _is_exec_forbidden(context, cluster):
         members = tuple(replace(member, view_only=True) for member in members)
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
@@ -315,7 +324,10 @@ def read_pods(
 
 
 def _gated_pod_id(pods: Reading[ObjectsByName], name: str) -> str:
-    """Return "UID/resourceVersion" of the member's pod if it waits at our scheduling gate; otherwise ""."""
+    """Return "UID/resourceVersion" of the member's pod if it waits at our scheduling gate; otherwise "".
+
+    The value changes with any change of the pod, which invalidates what was cached about the member's files.
+    """
     if not isinstance(pods, Known) or name not in pods.value:
         return ""
     pod = pods.value[name]
@@ -423,7 +435,10 @@ def _may_have_ended(evidence: Evidence) -> bool:
 
 
 def _is_silent(member: MemberEvidence) -> bool:
-    """Return whether the member's pod reports a running container in which no command could be run."""
+    """Return whether the member's pod reports a running container in which no command could be run.
+
+    The status script runs df even if the server does not answer, so an unread volume means that it never ran.
+    """
     return member.alive and isinstance(member.server, Unread) and not isinstance(member.volume, Known)
 
 

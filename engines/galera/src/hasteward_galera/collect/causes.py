@@ -30,6 +30,7 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
     previous_log = ""
     if is_down or is_restarting:
         previous_log = _log_tail(context, cluster, member.name, previous=True)
+    # The log of the last server that has ended: the previous container's, unless the current one is down too.
     latest_log = previous_log
     if is_down:
         latest_log = _log_tail(context, cluster, member.name, previous=False) or previous_log

@@ -54,10 +54,12 @@ from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
 def deepen(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, watch: Callable[[], None]
 ) -> Evidence:
-    """Add the files of stopped members, as far as the depth allows, and call `watch` afterwards.
+    """Add the files of stopped members to the evidence, if this is a deep triage and nothing uses them.
 
-    Where servers wait for a Primary component, the kubelet starts them again and again. Then no files are
-    read: that takes longer than a server stays down, and the waiting servers could not be read anyway.
+    `watch` is called afterwards, so that a repair can raise if the servers were not kept stopped.
+
+    No files are read while the kubelet keeps restarting servers that wait for a Primary component: a read
+    takes longer than such a server stays down.
     """
     cache = FencedReadings(context, cluster, evidence)
     members: dict[str, MemberEvidence] = {}
@@ -79,7 +81,11 @@ def deepen(
 def _without_reading(
     context: EngineContext, evidence: Evidence, member: MemberEvidence
 ) -> MemberEvidence | None:
-    """Return the member's evidence if its files need not or cannot be read; None if they are to be read."""
+    """Return the member's final evidence if no helper pod is to read its files; otherwise None.
+
+    A member with a running server or without a PVC needs no read, and is returned unchanged. If a read is
+    impossible now, its files are marked Unread with the reason.
+    """
     # After its Jobs the operator scales up, and all that was read until then would have to be read again.
     recovery_jobs_run = any(other.job and not other.job.pod.restarts for other in evidence.members)
     servers_may_start = servers_keep_starting(evidence) or (recovery_jobs_run and not components(evidence))

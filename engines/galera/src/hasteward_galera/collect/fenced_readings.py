@@ -14,7 +14,7 @@ _Readings = dict[tuple[object, ...], MemberEvidence]
 
 
 def forget_readings(context: EngineContext, cluster: ClusterRef) -> None:
-    """Have the next deep triage of this run read all volumes again."""
+    """Drop the cached readings of the members' volumes, because their files may change."""
     context.memo.pop((cluster, _MEMO_KEY), None)
 
 
@@ -25,6 +25,10 @@ class FencedReadings:
     """
 
     def __init__(self, context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> None:
+        """Reuse this run's earlier readings if our gate still keeps all servers stopped, else drop them.
+
+        Without the gate, a server may have changed the files since they were read.
+        """
         self._readings: _Readings = {}
         self._generation = ""
         stateful_set = evidence.stateful_set

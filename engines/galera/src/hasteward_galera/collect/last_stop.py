@@ -46,7 +46,8 @@ def with_last_stops(context: EngineContext, cluster: ClusterRef, evidence: Evide
 def with_proven_last(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
     """Add the name of the member that an earlier read of this run has proven to have stopped last.
 
-    A proof that holds now is remembered for the next read. It is forgotten once the outage is over.
+    The proof rests on logs, which vanish when the operator replaces the pods. So a proof that holds now is
+    remembered for the next read. It is forgotten once the outage is over.
     """
     memo_key = (cluster, "proven last")
     proven_last = str(context.memo.pop(memo_key, ""))
@@ -70,7 +71,7 @@ def _last_stop_from_logs(
         log = context.kubernetes.log(pod, lines=_LOG_LINES)
     except HastewardError:
         return None
-    # If the beginning of this log is cut off, it is unknown what happened after the previous log.
+    # Add the previous container's log only if this log includes its start, so that no gap lies between them.
     if member.pod.value.restarts and parse_last_stop(log) is not None:
         with contextlib.suppress(HastewardError):
             log = context.kubernetes.log(pod, previous=True, lines=_LOG_LINES) + "\n" + log

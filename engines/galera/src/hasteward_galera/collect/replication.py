@@ -126,6 +126,7 @@ def on_primary(
     secret = require_password(context, cluster, facts)
 
     def check_lease_and_primary() -> None:
+        """Raise if the Lease is lost or the primary has changed, so that no work goes on at a replica."""
         context.check_lease()
         current_primary = named_primary(cluster, read_cluster(context, cluster))
         if current_primary != name:

@@ -45,6 +45,7 @@ def _about_splits(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         if question.kind not in _SPLITS:
             continue
         finding_id, summary = _SPLITS[question.kind]
+        # A question about a whole split names no member. The warning then names the first diverged member.
         diverged = (
             member for member, standing in analysis.verdict.standings.items() if standing is Standing.OWN
         )

@@ -87,4 +87,5 @@ def _enable_statement(event: ScheduledEvent) -> str:
     alter = f"ALTER DEFINER={account(user, host or None)} EVENT {qualified(event.schema, event.name)}"
     if _PLAIN.fullmatch(event.definer + event.schema + event.name):
         return f"{session}; {alter} ENABLE"
+    # Unusual names are sent as hex, so that no terminal, shell or character set can alter them.
     return f"{session}; EXECUTE IMMEDIATE CONCAT(_utf8mb4 0x{alter.encode().hex()},' ENABLE')"

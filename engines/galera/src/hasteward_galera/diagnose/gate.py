@@ -35,7 +35,11 @@ def about_gate(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> l
 def next_command_behind_fence(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, stake: DataAtRisk
 ) -> str:
-    """Return the next command while a fence protects data: it captures that data, or examines it."""
+    """Return the command to suggest while members are kept stopped because starting them could lose data.
+
+    If `stake` names no members, the whole cluster is down and gets the advice for an outage. Otherwise the
+    first member at risk is to be captured and overwritten, or examined if its files were not read yet.
+    """
     if not stake.members:
         return next_command(cluster, evidence, analysis)
     member = evidence.member(stake.members[0])

@@ -90,6 +90,7 @@ def _remedy(cluster: ClusterRef, member: MemberEvidence, assessment: Assessment,
     standing = analysis.verdict.standings[member.name]
     if analysis.outage is not None:
         return ""  # the finding about the outage has the command for all members
+    # The user must decide about diverged data, and about files that give no position (illegible).
     if standing is Standing.OWN or analysis.verdict.illegible:
         return repair_command(cluster)  # it names the choices
     if command := repair_command_for(cluster, analysis, member.name):
@@ -101,6 +102,8 @@ def _remedy(cluster: ClusterRef, member: MemberEvidence, assessment: Assessment,
             if is_ruined(member) or _keeps_failing(member)
             else deep_triage_command(cluster)
         )
+    # The others are not proven to have this member's data, so the advice is a forced overwrite with a
+    # capture.
     if standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED} and not is_full(member):
         return overwrite_advice(cluster, assessment)
     return _describe_command(cluster, member)

@@ -53,7 +53,10 @@ def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
 
 
 def _repair_is_in_time(evidence: Evidence, analysis: Analysis) -> bool:
-    """Tell whether a repair sets its own fence before the operator can start a member."""
+    """Tell whether `hasteward repair` would stop the operator before it can start the wrong member.
+
+    If not, the user is given kubectl commands instead, which act at once.
+    """
     if analysis.outage is None or not can_halt(evidence):
         return False
     if not evidence.cluster.latched:
@@ -63,7 +66,11 @@ def _repair_is_in_time(evidence: Evidence, analysis: Analysis) -> bool:
 
 
 def _fence_commands(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[str]:
-    """Return the commands that keep the operator's recovery from overwriting a member."""
+    """Return the commands that keep the operator's recovery from overwriting a member.
+
+    Before the recovery has begun (`latched`), suspending the MariaDB is enough. A running recovery ignores
+    that, so the members at risk must also be stopped and kept from starting.
+    """
     facts = evidence.cluster
     commands = [] if facts.suspended else [patch_command(cluster, '{"spec":{"suspend":true}}')]
     if _repair_is_in_time(evidence, analysis):

@@ -119,6 +119,7 @@ def _repair_advice(
     unread = {
         member.name: member.files.reason for member in evidence.members if isinstance(member.files, Unread)
     }
+    # A repair can read files that only need a helper pod or a stopped server.
     if not unread or any(BY_HELPER in reason or BY_STOP in reason for reason in unread.values()):
         return repair
     return f"kubectl describe pvc {claim_of(next(iter(unread)))} -n {cluster.namespace}"

@@ -71,6 +71,7 @@ def _reseed_command(
     """Return the repair command if the member is down and emptying its volume would do, otherwise ""."""
     if server_of(member) is not None or not analysis.verdict.components:
         return ""
+    # A plain triage has not read the files, so it plans no reseed. The repair reads them itself.
     unread = isinstance(member.files, Unread) and BY_HELPER in member.files.reason
     if unread and any(would_fit(member, donor) for donor in _serving_peers(evidence, member)):
         return repair_command(cluster)
@@ -87,6 +88,7 @@ def space_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, me
     if not isinstance(member.claim, Known) or not _larger_size(evidence):
         return describe
     claim = member.claim.value
+    # A file system of more than twice the PVC's capacity cannot belong to this PVC alone.
     if isinstance(member.volume, Known) and 0 < 2 * size_of(claim.capacity) < member.volume.value.size:
         return f"it shares its file system with others, so free some space there: {describe}"
     if claim.resizing:

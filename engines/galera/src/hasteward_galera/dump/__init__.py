@@ -101,8 +101,10 @@ def _dump_without_galera(
         announce=options.announce,
     )
     proof = _add_cluster_wide_state(context, proof, server, other_members(cluster, facts, server))
+    # After `on_primary`, check_lease also raises if the primary has changed during the dump.
     if not proof.planned_only:
         context.check_lease()
+    # Keep only the pod's name, without its namespace.
     return replace(proof, member=proof.member.rpartition("/")[2])
 
 

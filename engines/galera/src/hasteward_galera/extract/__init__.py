@@ -41,6 +41,7 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
     helper = _scratch_pod(context, cluster, source.manifest)
     if not context.approve(_plan(cluster, source, helper)):
         return DumpProof(member, source.manifest.server_version, (), planned_only=True)
+    # The user has approved the extraction, so the dump inside it must not ask again.
     approved = replace(context, approve=lambda _plan: True)
     settings = read_settings(context, cluster)
     with capture_pod(context, cluster, source, helper=helper, section="files", folder=DATA) as pod:

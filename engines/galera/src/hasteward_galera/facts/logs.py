@@ -44,9 +44,7 @@ _TAIL_LINES = 40
 
 
 def refused_to_bootstrap(log: str) -> bool:
-    """Return whether the server refused to bootstrap the cluster because other members may have newer
-    data.
-    """
+    """Return whether the server refused to bootstrap, because other members may have newer data."""
     return "It may not be safe to bootstrap the cluster from this node" in log
 
 

@@ -33,9 +33,7 @@ _RESIZING = ("Resizing", "FileSystemResizePending")
 
 
 def mapping(value: object) -> Mapping[str, Any]:
-    """Return `value` if it is a mapping, else ``{}``: the Kubernetes API omits the empty parts of an
-    object.
-    """
+    """Return `value` if it is a mapping, else ``{}``: the Kubernetes API omits an object's empty parts."""
     return value if isinstance(value, Mapping) else {}
 
 
@@ -107,9 +105,7 @@ def _parse_condition(row: Mapping[str, Any], now: datetime | None) -> Condition:
 
 
 def _parse_replica_settings(spec: Mapping[str, Any], status: Mapping[str, Any]) -> ReplicaSettings:
-    """Parse how a MariaDB configures its asynchronous replicas, and the errors that the operator saw on
-    them.
-    """
+    """Parse a MariaDB's settings for asynchronous replicas, and the errors that the operator saw on them."""
     replica = mapping(mapping(spec.get("replication")).get("replica"))
     template = mapping(mapping(replica.get("bootstrapFrom")).get("physicalBackupTemplateRef"))
     errors = {}
@@ -150,6 +146,7 @@ def _is_updating(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -
         return False
     if updated.status == "False":
         return True
+    # `seconds` is a condition's age. An Updated that is as old as the cluster stands for no update.
     created = conditions.get("GaleraConfigured")
     was_updated_since_creation = created is not None and updated.seconds < created.seconds
     return was_updated_since_creation and updated.seconds < _LAST_POD_SECONDS

@@ -86,10 +86,11 @@ def parse_replication(answer: Answer) -> ReplicationFacts:
 def parse_binlog_start(answers: Mapping[str, Answer]) -> BinlogStart:
     """Return the GTIDs at which a server's binary logs begin; the result is empty without gtid_strict_mode.
 
-    The first event is ``Gtid  BEGIN GTID 0-11-7``, or ``Gtid_list  [0-11-950]`` if older logs were purged.
+    On a primary, they show at which GTID it was promoted. The first event is ``Gtid  BEGIN GTID 0-11-7``, or
+    ``Gtid_list  [0-11-950]`` if older logs were purged.
     """
     if answers["strict"].text in {"0", "OFF"}:
-        # only gtid_strict_mode keeps the gtid_slave_pos that reveals a server's second term as the primary
+        # Without it, gtid_slave_pos is not kept, so the logs could date from an earlier term as the primary.
         return BinlogStart()
     first_event = answers["gtids"].text.partition("\n")[0]
     gtids = re.findall(r"\d+-\d+-\d+", first_event)

@@ -68,7 +68,9 @@ def old_file_suffix(run: str) -> str:
 def prepare_argv(data: str, config: str, run: str, at: Position | None, *, first: bool) -> list[str]:
     """Return the command that prepares a member to bootstrap the cluster (`first`) or to join it.
 
-    `at` is the position to write to ``grastate.dat``. With None, the member gets a full state transfer.
+    `data` and `config` are its directories. The replaced files are kept under the ID of the `run`, for an
+    undo. `at` is the position to write to ``grastate.dat``. With None, a joining member gets a full state
+    transfer.
     """
     bootstrap_config = _BOOTSTRAP_CONFIG if first else ""
     return script(PREPARE, data, config, old_file_suffix(run), grastate(at, safe=first), bootstrap_config)

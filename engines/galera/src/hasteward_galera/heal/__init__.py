@@ -32,6 +32,7 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     """
     client = ClusterClient(cluster)
     record = order.journal.record
+    # Some kinds of steps have another handler in the repair of a whole cluster than in that of one member.
     is_cluster_wide = any(
         entry.act.kind in {StepKind.STOP_ALL, StepKind.UNFORCE, StepKind.SETTLE} for entry in record.entries
     )

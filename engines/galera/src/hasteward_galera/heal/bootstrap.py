@@ -180,6 +180,8 @@ class RecordPositions(ClusterStep):
         """
         del act
         Fence(self.client).secure(context, record)
+        # Only a plan that stops serving members has a HOLD step. All of them are captured, so less needs
+        # proof.
         was_serving = any(entry.act.kind == StepKind.HOLD for entry in record.entries)
         confirm_target = confirm_chosen if was_serving else confirm_bootstrap
         watch = partial(Fence(self.client).check, context, record)
@@ -232,6 +234,8 @@ class CaptureStopped(OfflineStep):
         """Capture the member's files. An interrupted capture starts over: only a proven snapshot counts."""
         del memo
         Fence(self.client).secure(context, record)
+        # The position only labels the capture. It has a prefix in the journal if the member must not join
+        # with it.
         position = _recorded_position(record, act.member) or _recorded_position(
             record, _CAPTURED_PREFIX + act.member
         )
@@ -288,6 +292,7 @@ class ClearStopped(OfflineStep):
         with self.open(context, act.member, write=True) as (pod, data, _):
             context.check_lease()
             if data:
+                # "" names no folder to move the files to, so they are deleted.
                 run_script(context, pod, script(CLEAR, data, ""), what=f"removing the files of {act.member}")
 
 
@@ -321,6 +326,7 @@ class Start(ClusterStep):
 def _why_not_bootstrapped(evidence: Evidence, record: Record) -> str:
     """Return why the bootstrap member does not serve yet, or "" if it does."""
     name = record.target.member
+    # It has nobody to join, so any Primary component that contains the member itself will do.
     return why_not_joined(evidence, name, (name,))
 
 
@@ -410,6 +416,7 @@ class RemoveBootstrapFiles(ClusterStep):
         evidence = read_now(context, self.client.cluster)
         for member in evidence.members:
             if member.alive:
+                # Only the bootstrap member is retried: the file would make its next restart fail.
                 why = poll_until_done(
                     context,
                     partial(_remove_bootstrap_files, context, self.client, member.name, record.run),

@@ -125,8 +125,9 @@ class ClusterClient:
     ) -> None:
         """Wait until the operator freshly confirms the suspension. Raise RunFailed on a timeout.
 
-        `meanwhile` is called at every poll that finds the operator busy. The wait ends early once `enough`
-        returns True.
+        A suspension does not end a reconciliation pass that is running. `meanwhile` is called at every poll
+        that finds the operator busy, so that the caller can keep its fence intact. `enough` lets the caller
+        end the wait early, by returning True once the running pass can do no harm.
 
         If somebody else has suspended the MariaDB, they may have stopped the operator too. Then only a
         running recovery is waited for, and the timeout is no error.
@@ -248,6 +249,7 @@ class ClusterClient:
         """Make ordinal `new` the primary, and wait until the operator has taken the role from `old`."""
 
         def missing() -> str:
+            """Return why the switchover is not done yet, or "" once `old` is no longer the primary."""
             now = mapping(self.mariadb(context).get("status")).get("currentPrimaryPodIndex")
             return "" if now != old else f"the primary is still {self.cluster.name}-{now}"
 

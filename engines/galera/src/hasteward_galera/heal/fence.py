@@ -46,6 +46,7 @@ class Fence:
         if ungated := [name_of(pod) for pod in gate.passed(context)]:
             gate.set(context)
             raise self._broken_error(f"{listed(ungated)} got a pod in which a server starts", resumed=resumed)
+        # Removing the gate from the template did no harm if every member still has a gated pod.
         if removed and len(gate.waiting(context)) < self.client.mariadb(context)["spec"].get("replicas", 1):
             raise self._broken_error(
                 "its scheduling gate was removed, so servers may have run", resumed=resumed
@@ -185,17 +186,20 @@ class AwaitIdleOperator(ClusterStep):
         """
 
         def watch() -> None:
+            """Restore what this repair has set up so far: the suspension, and after the stop the gate."""
             if begun_entries(record, StepKind.STOP_ALL):
                 Fence(self.client).check(context, record)
             else:
                 self.client.suspend_again(context, record.run)
 
         def is_harmless() -> bool:
+            """Tell whether the operator can no longer start the wrong member, and record why in the memo."""
             if harmless := disarm(context, self.client, act, record):
                 memo[PASS] = harmless.value
             return harmless is not None
 
         watch()
+        # If the generation changes later, somebody may have resumed the operator, and the wait is repeated.
         memo = {"generation": self.client.generation(context)}
         self.client.await_idle(context, watch, is_harmless)
         return memo

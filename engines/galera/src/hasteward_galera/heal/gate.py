@@ -83,6 +83,7 @@ class Gate:
         """
 
         def jobs() -> list[Json]:
+            """Return the pods of this cluster's recovery Jobs that still use a PVC."""
             return [
                 pod
                 for pod in self._pods(context)
@@ -140,6 +141,7 @@ class Gate:
         """
 
         def left() -> str:
+            """Delete the remaining pods. Return why the wait goes on, or "" once none is left."""
             stateful_set = self.client.stateful_set(context) or {"metadata": {}}
             observed = mapping(stateful_set.get("status")).get("observedGeneration", 0)
             if observed < stateful_set["metadata"].get("generation", 0):

@@ -87,9 +87,10 @@ class Suspend(ClusterStep):
         self.client.await_idle(context, partial(self._watch_recovery, context, record))
 
     def _watch_recovery(self, context: EngineContext, record: Record) -> None:
-        """Keep the MariaDB suspended, and abort if the operator's recovery has stopped all members.
+        """Keep the MariaDB suspended while we wait for the operator, and abort if it has stopped all members.
 
-        The rollback then keeps the operator from starting the wrong member.
+        `check_others` raises in that case, because no donor serves. The rollback then keeps the operator from
+        starting the wrong member.
         """
         self.client.suspend_again(context, record.run)
         if self.client.is_latched(context) and is_down(read_now(context, self.client.cluster)):
@@ -121,6 +122,7 @@ class Orphan(ClusterStep):
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Recreate the StatefulSet, which adopts the pods and creates the missing one."""
         self.client.adopt(context, memo["set"])
+        # Wait only in a rollback, and only if the member had a pod when the plan was made.
         if record.point_of_no_return is None and record.preconditions["pod"]:
             # a rollback should bring the pod back; if something prevents that, the next triage reports it
             poll_until_done(
@@ -153,6 +155,7 @@ class Stop(ClusterStep):
             was_stopped_before = any(entry.act == act and entry.over for entry in record.entries)
             if was_stopped_before or uid != record.preconditions["pod"]:
                 self._check_recreated_pod(context, act.member)
+            # A resumed run checks the donors again, because they may have failed since the interruption.
             elif record.run != context.run.id:
                 self.check_others(context, record)
         self.client.keep_suspended(context, record.run)

@@ -142,6 +142,7 @@ def _failed_joiner_uid(evidence: Evidence, name: str) -> str:
     """
     member = evidence.member(name)
     server = server_of(member)
+    # A server that has left the cluster reports a cluster size of 0.
     if member is None or server is None or server.size or not isinstance(member.pod, Known):
         return ""
     return member.pod.value.uid if analyse(evidence).verdict.standings[name] is Standing.CONTAINED else ""
@@ -155,7 +156,10 @@ class _TransferProgress(NamedTuple):
 
 
 def _transfer_progress(evidence: Evidence, name: str) -> _TransferProgress | None:
-    """Return the progress of the state transfer that the member is receiving; None if there is none."""
+    """Return the progress of the state transfer that the member is receiving; None if there is none.
+
+    A running server that has not opened its socket is taken to be receiving a transfer.
+    """
     member = evidence.member(name)
     if (
         member

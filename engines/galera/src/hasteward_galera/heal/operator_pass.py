@@ -40,6 +40,7 @@ def disarm(context: EngineContext, client: ClusterClient, act: Act, record: Reco
     """
     # A pass remembers the forced member that it has begun with.
     was_forced = any(entry.act.kind == StepKind.UNFORCE for entry in record.entries)
+    # The step has the argument "position" only if no server was serving when the plan was made.
     if "position" not in act.args or was_forced:
         return None
     evidence = read_now(context, client.cluster)
@@ -83,9 +84,10 @@ def has_chosen_anew(context: EngineContext, client: ClusterClient, record: Recor
 
 
 def let_pass_end(context: EngineContext, client: ClusterClient, record: Record) -> None:
-    """Wait for an operator pass that the repair has overtaken, or warn if that pass is stuck.
+    """Deal with a recovery pass of the operator that was still running when the repair started the cluster.
 
-    Call this once the cluster serves, before the bootstrap files are removed for the last time.
+    A pass that chose the same member is waited for. A pass whose Job we deleted only causes a warning. Call
+    this once the cluster serves, before the bootstrap files are removed for the last time.
     """
     match running_pass(record):
         case HarmlessPass.AGREES:  # it may still write 1-bootstrap.cnf

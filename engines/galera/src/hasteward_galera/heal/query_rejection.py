@@ -30,6 +30,7 @@ class Reject(ClusterStep):
         """Raise Refused if the chosen member was restarted: a state transfer may have replaced its data."""
         del record
         server = server_of(read_now(context, self.client.cluster).member(act.member))
+        # "process" is the node UUID that the plan saw. Galera assigns a new one at every start.
         if (server.node if server is not None else "") != act.args["process"]:
             raise self.client.refused("pod_changed", f"{act.member} was restarted since the plan was made")
         return {}
@@ -41,6 +42,7 @@ class Reject(ClusterStep):
         previous_seqnos: dict[str, int] | None = None
 
         def moving() -> str:
+            """Return "" once no seqno has changed since the last poll and no queue is left; else a reason."""
             nonlocal previous_seqnos
             servers = primary_servers(read_now(context, self.client.cluster))
             seqnos = {name: server.seqno for name, server in servers.items()}

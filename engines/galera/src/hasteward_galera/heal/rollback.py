@@ -124,6 +124,7 @@ def _require_inventory(evidence: Evidence) -> Evidence:
 
 def _has_fenced(record: Record) -> bool:
     """Tell whether this repair has set up a fence itself, instead of working behind an existing fence."""
+    # An earlier release fenced by scaling to 0, and recorded the former number of replicas.
     scaled = any("replicas" in entry.memo for entry in begun_entries(record, StepKind.STOP_ALL))
     return scaled or bool(begun_entries(record, StepKind.SUSPEND, StepKind.GATE, StepKind.ORPHAN))
 

@@ -58,6 +58,8 @@ class Latch(KeepDonors):
         if components(read_now(context, self.client.cluster)):
             self.client.unlatch(context)
         elif record.point_of_no_return and self.client.is_latched(context):
+            # Look once more. If no donor serves, this raises, and the repair does not go on to resume the
+            # operator.
             self.check_others(context, record)
             self.client.unlatch(context)
         super().undo(context, act, record, memo)

@@ -100,6 +100,7 @@ class RecheckPosition(VolumeStep):
         del memo
         if record.target.capture or record.target.gives_up:
             return
+        # Only keep the member stopped. The deep read below starts a helper pod of its own.
         self.isolate(context, record, until=StepKind.HOLD)
         self.client.free_volumes(context, {claim_of(act.member)})
         standing = Standing.UNKNOWN
@@ -188,6 +189,7 @@ class SavePosition(VolumeStep):
         written, and causes a warning.
         """
         del memo
+        # The member may have rejoined since an interrupted run.
         if self.has_joined(context, act, record):
             return
         pod = self.open(context, record)
@@ -211,6 +213,7 @@ class JoinOnly(VolumeStep):
         With a leftover bootstrap file, an emptied member would start a second cluster.
         """
         del memo
+        # The member may have rejoined since an interrupted run.
         if self.has_joined(context, act, record):
             return
         pod = self.open(context, record)

@@ -191,7 +191,8 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
 def _hold_steps(cluster: ClusterRef, evidence: Evidence, name: str, run: str) -> tuple[Act, ...]:
     """Plan to suspend the MariaDB, set the gate and stop all servers, omitting what is already in place.
 
-    The argument "release" describes what happens to each step when the hold ends.
+    This hold keeps the cluster stopped until its repair is decided. The steps are recorded under the member
+    `name`. The argument "release" describes what happens to each step when the hold ends.
     """
     acts = []
     if not evidence.cluster.suspended:
@@ -357,8 +358,8 @@ class _StartPlan:
     def _clear(self) -> list[Act]:
         """Plan to delete the damaged files of joining members, provided they are captured.
 
-        On damaged files, a container may exit before it asks for a state transfer. Nothing is deleted if
-        the target's own files failed to open too.
+        On damaged files, a container may exit before it asks for a state transfer. Nothing is deleted if the
+        target's own files failed to open too: the fault may then lie with our helper pod.
         """
         target = self.evidence.member(self.target.member)
         if target is None or target.damaged:

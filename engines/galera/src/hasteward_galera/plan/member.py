@@ -166,6 +166,7 @@ class _MemberPlan:
         facts = self.evidence.cluster
         if facts.primary != name or not facts.would_switch:
             return []
+        # `others` begins with the donor.
         new = self.others[-1]
         text = f"make {new} the primary instead of {name}: writes pause for about a second"
         args = {"from": str(self.member.ordinal), "to": str(self._ordinal(new))}
@@ -363,6 +364,7 @@ def repair_notes(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tuple
     lines = []
     if any(treatment.target.remediation.overwrites for treatment in treatments):
         lines.append("a donor sends all its data; it stays in the cluster but may be slow meanwhile")
+    # A suspension by one of our repairs (`held`) is lifted. Anybody else's stays.
     if evidence.cluster.suspended and not evidence.cluster.held:
         lines.append("the MariaDB stays suspended, as it was before")
     return tuple(lines)

@@ -24,6 +24,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
     back = mysql.undo_restore(
         writer.context, cluster, writer.server, run, grouped=writer.grouped, replicas=writer.replicas
     )
+    # A single server cannot be triaged, so no triage is to be suggested afterwards.
     return replace(back, untriaged=not (writer.grouped or writer.replicas))
 
 
@@ -34,9 +35,10 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
 
 
 def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
-    """Find out which of the `chosen` kept schemas are still in use.
+    """Return the `chosen` kept schemas that are still in use, each with the reason.
 
-    Only the member that a restore would use is asked. It sees all writes, but only its own sessions.
+    A kept schema holds what a restore has replaced; dropping one that is in use needs --force. Only the
+    member that a restore would use is asked. It sees all writes, but only its own sessions.
     """
     writer = find_writer(context, cluster, force=True)
     return in_use(writer.context, writer.server, chosen)
@@ -62,7 +64,10 @@ class Writer:
 
 
 def find_writer(context: EngineContext, cluster: ClusterRef, *, force: bool) -> Writer:
-    """Connect to the member that takes writes, after the same checks of the cluster as for a restore."""
+    """Connect to the member that takes writes, after the same checks of the cluster as for a restore.
+
+    With `force`, members that are not Synced and a recovery by the operator are no reason to refuse.
+    """
     facts = read_cluster(context, cluster)
     if facts.galera:
         evidence = collect(context, cluster)

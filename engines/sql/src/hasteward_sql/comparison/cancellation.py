@@ -76,7 +76,11 @@ def _counted(blocks: Blocks) -> Counter[bytes]:
 
 
 def _divide(blocks: Blocks, parts: Sequence[Spool], divisor: int) -> None:
-    """Distribute the rows among `parts` by their hash, so that equal rows end up in the same part."""
+    """Distribute the rows among `parts` by their hash, so that equal rows end up in the same part.
+
+    Dividing the hash by `divisor` skips the digits that earlier splits have used, in which all these rows
+    agree.
+    """
     width = len(parts)
     buffers: list[list[bytes]] = [[] for _ in parts]
     memory = 0
@@ -91,6 +95,7 @@ def _divide(blocks: Blocks, parts: Sequence[Spool], divisor: int) -> None:
 
 
 def _flush(buffers: Sequence[list[bytes]], parts: Sequence[Spool]) -> None:
+    """Move the rows of each buffer to its part on disk."""
     for rows, part in zip(buffers, parts, strict=True):
         if rows:
             part.append(b"\n".join(rows) + b"\n")

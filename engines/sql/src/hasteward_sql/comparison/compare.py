@@ -39,7 +39,11 @@ def compare_rows(
     options: CompareOptions,
     live_dump: LiveDump,
 ) -> RowComparison:
-    """Compare `source` with the backup `options.against`, or else with what `live_dump` writes."""
+    """Compare `source` with the backup `options.against`, or else with what `live_dump` writes.
+
+    The rows of both sides are kept in a temporary file. If `options.script` is set, it receives the SQL that
+    puts the snapshot's missing rows back.
+    """
     with open_storage() as storage:
         rows = StoredRows(storage)
         context.reporter.emit(PhaseStarted("read", f"reading {_described(source)}"))
@@ -79,6 +83,11 @@ class Comparison:
     def __init__(
         self, dialect: Dialect, rows: StoredRows, scope: Scope, *, older: Tables, newer: Tables
     ) -> None:
+        """Run the whole comparison: find the differing rows, then the conflicts, then each table's repair.
+
+        `older` has the table definitions of the snapshot, and `newer` those of the live data or second
+        backup.
+        """
         self._dialect = dialect
         self._rows = rows
         self._scope = scope
@@ -94,6 +103,7 @@ class Comparison:
     def result(self) -> RowComparison:
         """Return the counts and notes of the tables that concern the user."""
         names = sorted(filter(self._is_reported, self._older.keys() | self._newer.keys()))
+        # The tables for which --trust-key would let more rows be put back.
         doubted: set[TableName] = set()
         for repair in self._repairs.values():
             doubted.update(cause.table for cause in repair.left_out if cause.is_doubt)
@@ -105,14 +115,12 @@ class Comparison:
         )
 
     def table_scripts(self) -> tuple[TableScript, ...]:
-        """Return what is put back, parents first."""
+        """Return the inserts and updates of each table that has any, with parent tables before children."""
         names = [name for name, repair in self._repairs.items() if repair.inserts or repair.updates]
         return tuple(self._repairs[name].script() for name in self._relations.parents_first(names))
 
     def _find_differences(self, names: Sequence[TableName]) -> dict[TableName, Differences]:
-        """Compare the rows of these tables, skipping those that were not read or run out of temporary
-        space.
-        """
+        """Compare the rows of these tables. Skip a table that was not read or runs out of temporary space."""
         rows, tables = self._rows, {}
         # the largest table frees the most space for the others
         for name in sorted(names, key=rows.size, reverse=True):
@@ -129,10 +137,11 @@ class Comparison:
         return tables
 
     def _passes_doubts_on(self, pair: TablePair) -> bool:
-        """Return whether the table's equal rows must be kept to carry doubts from its parents to its
-        children.
+        """Return whether the table's equal rows must be kept for the search for conflicts.
 
-        That is so if rows can be equal by chance: on diverged branches, or if they consist only of keys.
+        If customer 7 may be another customer now, an equal cart 7 may be another cart, and its missing items
+        must not be put back. That concerns only tables with both parents and children, whose rows can be
+        equal by chance: on diverged branches, or if they consist only of keys.
         """
         is_between = bool(pair.foreign_keys and self._relations.children[pair.newer.name])
         return is_between and (self._scope.is_branch or pair.has_only_keys)
@@ -154,10 +163,12 @@ class Comparison:
         repair = self._repairs.get(name)
         if repair and repair.table.is_matched:
             return bool(repair.inserts or repair.updates or repair.left_out)
+        # Its rows were not matched by key. It is shown if a cascade from a named table may have deleted some.
         may_lack_rows = repair is None or repair.table.missing > 0
         return may_lack_rows and name in self._scope.descendants
 
     def _report(self, name: TableName) -> ComparedTable:
+        """Return the result for one table, which may be unread, dropped, newly created or compared."""
         shown = self._dialect.shown(name)
         if note := self._why_unread(name):
             return ComparedTable(shown, counts=None, notes=(note,))
@@ -171,9 +182,10 @@ class Comparison:
 def _unrelated_tables(
     context: EngineContext, dialect: Dialect, source: RestoreSource, options: CompareOptions
 ) -> Counter[TableName]:
-    """Return the tables whose rows are not needed, with their bytes.
+    """Return the tables that no foreign key makes relevant to ``--table``, with the bytes of their rows.
 
-    A dump may have its foreign keys after all rows. Reading it twice saves the space for these tables.
+    Their rows need not be stored. Finding them takes an extra pass over the snapshot, because a dump may
+    define its foreign keys after all rows. Without ``--table`` the result is empty.
     """
     sizes = Counter[TableName]()
     if not options.tables:
@@ -189,13 +201,18 @@ def _unrelated_tables(
 
 
 def _tables_to_skip(older: Tables, unrelated: Counter[TableName]) -> list[TableName]:
-    """Return the tables whose rows the live dump can omit: unread ones, then the largest unrelated ones."""
+    """Return the tables whose rows the live dump can omit: unread ones, then the largest unrelated ones.
+
+    `unread` tables have no usable rows in the snapshot. `unrelated` has the bytes of the tables that
+    ``--table`` does not need. The list is capped, because each table is an argument of the dump program.
+    """
     unread = [name for name, table in older.items() if table.unread]
     large = [name for name, size in unrelated.most_common() if size >= _WORTH_SKIPPING]
     return (unread + large)[:_MOST_SKIPPED]
 
 
 def _described(source: RestoreSource) -> str:
+    """Return the snapshot's name for messages: its short ID and, where that is meaningful, its time."""
     if source.manifest.type == "diverged":
         # the manifest has the time at which captured files were dumped, which may be days later
         return f"diverged snapshot {source.snapshot_id[:8]}"

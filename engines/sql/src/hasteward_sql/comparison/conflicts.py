@@ -67,9 +67,14 @@ class Conflicts:
         tables: Mapping[TableName, Differences],
         uncompared: Collection[TableName],
     ) -> None:
+        """Collect the foreign keys that must be checked before a child row is put back.
+
+        If the parent's rows could not be matched by key, the link has no `parent`, which puts its children in
+        doubt. No link is needed if such a parent is known to have lost and changed no rows.
+        """
         self.graph = RowGraph(storage)
         self.scope = scope
-        #: by child
+        #: the foreign keys of each child table
         self.links: dict[TableName, list[Link]] = defaultdict(list)
         self._storage = storage
         self._tables = tables
@@ -96,12 +101,16 @@ class Conflicts:
         self.graph.spread()
 
     def is_doubtful(self, table: Differences, row: Row) -> bool:
-        """Return whether a changed row may be another row that has got the same key."""
+        """Return whether a changed row may be another row that has got the same key.
+
+        A key can be reused after a deletion, or be given out on both diverged branches. Children must not be
+        attached to such a row, unless the user vouches for the table with ``--trust-key``.
+        """
         if table.name in self.scope.trusted:
             return False
         if self.scope.is_branch:
             return True
-        # a row is the same if the accident explains all that differs
+        # It is the same row if it differs only in --changed columns, or through ON DELETE SET NULL.
         unexplained = set(table.pair.differing(row.older, row.newer))
         unexplained -= self.scope.changed.get(table.name, set())
         for link in self.links[table.name]:
@@ -122,7 +131,11 @@ class Conflicts:
         return set(columns)
 
     def why_blocked(self, link: Link, reference: Reference) -> set[Cause]:
-        """Return the causes for which no row may be given this parent."""
+        """Return why no child row may point to the parent value `reference`; empty if that is safe.
+
+        If the parent table's rows were not matched by key, all values are blocked, except with
+        ``--trust-key``.
+        """
         if link.parent is None and link.key.parent not in self.scope.trusted:
             return {Cause(Reason.UNKNOWN, link.key.parent)}
         return self.graph.why_blocked(reference)
@@ -135,8 +148,9 @@ class Conflicts:
                 self.graph.add_needs(link.needs(link.child.rows(state)), cascades=not link.key.sets_null)
 
     def _hold_unwanted(self) -> None:
-        """Hold back missing rows outside the ``--table`` tables, unless they were deleted by their
-        cascades.
+        """Keep the missing rows that the user has not asked for from being put back.
+
+        Wanted are the rows of the ``--table`` tables, and the child rows that were deleted with them.
         """
         named = [table for table in self._tables.values() if table.name in self.scope.named]
         self.graph.want(row.id for table in named for row in table.rows(RowState.MISSING))
@@ -163,8 +177,9 @@ class Conflicts:
                 table.add_equal_rows()
 
     def _hold_uninsertable(self, table: Differences) -> None:
-        """Hold back the missing rows that the table cannot take, or whose unique value another row now
-        has.
+        """Keep missing rows from being put back if their INSERT would fail.
+
+        Either the table's definition allows no inserts, or another row now has one of their unique values.
         """
         if not table.missing:
             return
@@ -199,6 +214,7 @@ class Conflicts:
                 children = link.needs(link.child.rows(RowState.MISSING))
                 self.graph.hold((row for row, _ in children), Cause(Reason.UNKNOWN, name))
             return
+        # Without child rows to decide on, the parents need no check.
         if not any(map(link.child.has, (RowState.MISSING, RowState.CHANGED, RowState.EQUAL))):
             return
         doubtful = (row for row in parent.rows(RowState.CHANGED) if self.is_doubtful(parent, row))
@@ -206,7 +222,11 @@ class Conflicts:
         self.graph.block(self._withdrawn(link, parent), Cause(Reason.RENAMED, name))
 
     def _withdrawn(self, link: Link, parent: Differences) -> Iterator[Reference]:
-        """The references that a changed parent no longer offers, and that ``--changed`` does not put back."""
+        """Yield the former values of parent rows whose referenced columns have changed since the snapshot.
+
+        A child that is put back with such a value would not find its parent. Nothing is yielded if
+        ``--changed`` restores all those columns.
+        """
         differing = parent.columns.keys() & link.key.parent_columns
         if differing <= self.scope.changed.get(parent.name, set()):
             return

@@ -19,7 +19,7 @@ class DumpReader(Protocol):
     """Reads one database from a dump in flat memory, and passes its rows on."""
 
     def begin(self, kind: str, name: str) -> None:
-        """Start a section, which may be of no interest."""
+        """Start the dump's next section. The reader ignores sections that it does not need."""
 
     def write(self, data: bytes | memoryview) -> None:
         """Read the next bytes; `data` is valid until this returns."""
@@ -91,7 +91,10 @@ class Dialect(Protocol):
         """Return the keys of the sections to read. Raises InvalidInput if the snapshot lacks the database."""
 
     def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
-        """Return a reader for one dump. The last reader that is asked for gets the newer side."""
+        """Return a dump reader that passes to `take_rows` the rows of the tables that `wants_rows` accepts.
+
+        The reader that is created last reads the newer side of the comparison.
+        """
 
     def shown(self, table: TableName) -> str:
         """Return the name as ``--table`` takes it."""
@@ -103,7 +106,7 @@ class Dialect(Protocol):
         """Whether values have the same spelling and meaning in both types, as in ``int`` and ``bigint``."""
 
     def write_script(self, script: Script) -> Iterable[bytes]:
-        """Return the SQL, in pieces."""
+        """Return the SQL that performs the script's inserts and updates, in pieces."""
 
     def client(self) -> tuple[str, ...]:
-        """See `RowComparison.client`."""
+        """Return the client command that applies the script from its standard input."""

@@ -51,18 +51,25 @@ class Differences:
         self.pair = pair
         self.name = pair.newer.name
         self.id = storage.new_id()
+        #: whether the rows of both sides could be paired by a unique key
         self.is_matched = False
         self.missing = 0
         self.changed = 0
         self.new = 0
         self.equal = 0
+        #: for each column, the number of changed rows in which it differs
         self.columns = Counter[str]()
         self._storage = storage
+        #: the snapshot's rows, if they are kept for `add_equal_rows`
         self._kept: Spool | None = None
         storage.sql.execute(_CREATE)
 
     def find(self, older: Spool, newer: Spool, *, keep_equal_rows: bool) -> None:
-        """Compare the rows of both sides, which uses them up. Raises NoSpace, with nothing stored."""
+        """Find, store and count the table's missing, new and changed rows.
+
+        Reading empties both spools, but `keep_equal_rows` preserves `older` for `add_equal_rows`. Raises
+        NoSpace, with nothing stored.
+        """
         self._kept = older if keep_equal_rows else None
         parts = unmatched(
             self._storage,
@@ -79,18 +86,23 @@ class Differences:
         except NoSpace:
             self._forget()
             raise
-        # a damaged index admits a key twice, and nobody can tell which of the rows is meant
+        # Fewer rows are written if a side has a key twice (a damaged index). Such rows cannot be paired.
         self.is_matched = bool(self.pair.key) and written == self.missing + self.new
         if not self.is_matched:
             self._forget()
         for row in self._select(RowState.CHANGED):
             self.changed += 1
             self.columns.update(self.pair.differing(row.older, row.newer))
+        # So far, each changed row was counted both as missing and as new.
         self.missing -= self.changed
         self.new -= self.changed
 
     def add_equal_rows(self) -> None:
-        """Also store the rows that are equal on both sides, if `find` was told to keep them."""
+        """Also store the rows that are equal on both sides, if `find` was told to keep them.
+
+        They link a doubtful parent to rows further down. All rows of the snapshot are inserted; those that
+        differ are stored already, so only the equal ones are added.
+        """
         if self._kept is None or not self.is_matched:
             return
         for lines in self._older_rows(self._kept.blocks()):
@@ -124,8 +136,9 @@ class Differences:
         return (list(map(self._with_zeros, lines)) for lines in blocks)
 
     def _with_zeros(self, line: bytes) -> bytes:
-        """Append zeros to the values of columns that have gained fractional digits, as the newer dump
-        does.
+        """Pad an older row's values with zeros in the columns that have gained fractional digits.
+
+        The newer dump spells ``1.5`` as ``1.50`` there, which must not count as a change.
         """
         values = line.split(SEPARATOR)
         for name, zeros in self.pair.zeros.items():
@@ -161,10 +174,12 @@ class Differences:
                 yield self.id, key, None, line
 
     def _key(self, line: bytes) -> bytes:
+        """Return a row's key as one value, by which the two sides are paired and sorted."""
         values = self.pair.pick(line.split(SEPARATOR), self.pair.key)
         return SEPARATOR.join(map(_sortable, values))
 
     def _forget(self) -> None:
+        """Delete this table's stored rows. Its counts stay."""
         self._storage.sql.execute("DELETE FROM differences WHERE table_id = ?", (self.id,))
 
 
@@ -173,6 +188,7 @@ def _values(line: bytes | None) -> list[bytes]:
 
 
 def _narrowed(lines: list[bytes], positions: Sequence[int]) -> list[bytes]:
+    """Reduce each tab-separated row to the values at `positions`."""
     narrowed = []
     for line in lines:
         values = line.split(SEPARATOR)

@@ -98,7 +98,10 @@ class RowGraph:
         self._storage.write("INSERT INTO offers VALUES (?, ?, ?)", records)
 
     def add_needs(self, needs: Iterable[tuple[int, Reference]], *, cascades: bool) -> None:
-        """Record child rows. `cascades` means that they cannot have outlived their parent."""
+        """Record child rows, each with the foreign key value by which it refers to its parent.
+
+        `cascades` means that they cannot have outlived their parent, so they are wanted back along with it.
+        """
         records = ((row, link, value, cascades) for row, (link, value) in needs)
         self._storage.write("INSERT INTO needs VALUES (?, ?, ?, ?)", records)
 
@@ -108,7 +111,7 @@ class RowGraph:
         self._sql.execute(_SPREAD_WANTED)
 
     def is_wanted(self, row: int) -> bool:
-        """Return whether `want` has reached the row."""
+        """Return whether the row is in a ``--table`` table, or was deleted along with a row that is."""
         return self._sql.execute("SELECT 1 FROM wanted WHERE row = ?", (row,)).fetchone() is not None
 
     def hold(self, rows: Iterable[int], cause: Cause) -> None:
@@ -123,22 +126,25 @@ class RowGraph:
         self._storage.write("INSERT OR IGNORE INTO blocked VALUES (?, ?, ?)", records)
 
     def spread(self) -> None:
-        """Pass each cause on to all descendants. Call it once, before the causes are read."""
+        """Hold back all descendants of held rows and blocked parent values, for the same causes.
+
+        A child cannot be put back without its parent. Call this once, before the causes are read.
+        """
         self._sql.execute(_SPREAD_HELD)
         self._sql.execute(_BLOCK_OFFERS)
 
     def why_held(self, row: int) -> set[Cause]:
-        """Return the causes that hold a row back; empty if it is free."""
+        """Return why the row must not be put back; empty if it may be."""
         numbers = self._sql.execute("SELECT cause FROM held WHERE row = ?", (row,))
         return {self._causes[number] for (number,) in numbers}
 
     def why_blocked(self, reference: Reference) -> set[Cause]:
-        """Return the causes that block a reference; empty if it is free."""
+        """Return why no child row may point to this parent value; empty if that is safe."""
         numbers = self._sql.execute("SELECT cause FROM blocked WHERE link = ? AND value = ?", reference)
         return {self._causes[number] for (number,) in numbers}
 
     def is_parent_missing(self, reference: Reference) -> bool:
-        """Return whether a missing row offers the reference."""
+        """Return whether the parent row with this foreign key value was deleted since the snapshot."""
         query = (
             "SELECT 1 FROM offers CROSS JOIN differences ON id = row"
             " WHERE link = ? AND value = ? AND newer IS NULL LIMIT 1"

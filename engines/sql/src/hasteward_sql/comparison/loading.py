@@ -24,10 +24,15 @@ class StoredRows:
         self.storage = storage
         self.older: Side = defaultdict(lambda: Spool(storage))
         self.newer: Side = defaultdict(lambda: Spool(storage))
+        #: the tables that were dropped from the comparison for lack of space, each with a note for the user
         self.given_up: dict[TableName, TableNote] = {}
 
     def append(self, side: Side, table: TableName, lines: bytes) -> None:
-        """Store whole rows, unless the table has to be given up."""
+        """Store rows of a table on one side of the comparison.
+
+        While space is short, the largest table is dropped from the comparison. If that is this table, its
+        rows are discarded.
+        """
         while table not in self.given_up:
             try:
                 side[table].append(lines)
@@ -55,6 +60,10 @@ class Loader:
     def __init__(
         self, dialect: Dialect, rows: StoredRows, side: Side, wants_rows: Callable[[TableName], bool]
     ) -> None:
+        """Prepare to fill `side`, which is `rows.older` or `rows.newer`.
+
+        Only the rows of tables that `wants_rows` accepts are stored.
+        """
         self._dialect = dialect
         self._rows = rows
         self._side = side
@@ -62,16 +71,20 @@ class Loader:
         self._start()
 
     def begin(self, kind: str, name: str) -> None:
-        """Start a section."""
+        """Tell the dialect's reader that the dump's next section begins."""
         self._reader.begin(kind, name)
 
     def write(self, data: bytes | memoryview) -> None:
-        """Read the next bytes."""
+        """Pass the dump's next bytes to the dialect's reader, and count them."""
         self.position += len(data)
         self._reader.write(data)
 
     def restart(self, without: Sequence[str], changing: Sequence[str]) -> None:
-        """Forget what was read, because the live dump begins again."""
+        """Forget what was read, because the live dump begins again.
+
+        Raise RunFailed if the new dump would be incomplete: it omits the databases in `without`, and may lack
+        rows of those in `changing`.
+        """
         if without or changing:
             # the rows that such a dump lacks would be reported as missing
             raise RunFailed(
@@ -90,12 +103,14 @@ class Loader:
         return tables
 
     def _start(self) -> None:
+        """Reset the loader to the beginning of a dump, with a new reader."""
         self.position = 0
         self._table: TableName = ()
         self._buffer = bytearray()
         self._reader = self._dialect.reader(self._take_rows, self._wants_rows)
 
     def _take_rows(self, table: TableName, lines: bytes) -> None:
+        """Buffer rows from the reader, so that they are stored in large blocks of one table each."""
         if table != self._table or len(self._buffer) >= _BLOCK:
             self._flush()
         self._table = table

@@ -20,7 +20,10 @@ _BY_HAND = "get a copy with `restore --table --as`, and merge by hand"
 
 @dataclass(frozen=True)
 class TablePair:
-    """A table that both sides have. `keeps_values` is that of the dialect."""
+    """A table's definition in the snapshot (`older`) and on the side that it is compared with (`newer`).
+
+    `keeps_values` tells whether a change of a column's type leaves its dumped values the same.
+    """
 
     older: Table
     newer: Table
@@ -38,7 +41,10 @@ class TablePair:
 
     @cached_property
     def zeros(self) -> dict[str, bytes]:
-        """By column, what has to be appended to the older values to spell them like the newer values."""
+        """The zeros to append to older values, for each column that has gained fractional digits.
+
+        The newer dump spells ``1.5`` as ``1.50`` there, which must not count as a change.
+        """
         zeros = {}
         for old in self.older.columns:
             if old.name not in self.lost and (suffix := added_zeros(old, self.newer.column(old.name))):
@@ -140,7 +146,10 @@ class TablePair:
         return [name for name, old, new in zip(self.names, older, newer, strict=True) if old != new]
 
     def folded(self, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
-        """Return the `values` as an index on `columns` compares them."""
+        """Join the `values` into one, spelled so that values which the server takes as equal are identical.
+
+        For example, ``bob`` and ``Bob`` are the same value to a case-insensitive index on `columns`.
+        """
         spellings = []
         for name, value in zip(columns, values, strict=True):
             fold = self.newer.column(name).fold

@@ -22,20 +22,23 @@ class TableRepair:
     """The inserts and updates of one table, and the numbers that the user is shown."""
 
     def __init__(self, storage: Storage, conflicts: Conflicts, table: Differences) -> None:
+        """Count which of the table's differing rows the script will insert, update or leave out."""
         self.table = table
         self.inserts = 0
         #: inserts for which a new row has the same values under another key
         self.twins = 0
         #: rows by the columns that are put back in them
         self.updates = Counter[tuple[str, ...]]()
-        #: a row counts for each of its causes
+        #: the rows that are not put back, by cause; a row counts for each of its causes
         self.left_out = Counter[Cause]()
         self.conflicts = 0
+        #: the columns that ``--changed`` asks to put back
         self.named_columns = conflicts.scope.changed.get(table.name, set())
         self._pair = table.pair
         self._conflicts = conflicts
         self._links = conflicts.links[table.name]
         self._is_asked_for = conflicts.scope.asks_for(table.name)
+        # Remember what the new rows contain, to recognise a missing row that only has another key now.
         self._content_columns = [
             name for name in table.pair.names if name not in table.pair.key and not _UPDATE_STAMP.search(name)
         ]
@@ -87,17 +90,23 @@ class TableRepair:
         self.conflicts += any(cause.is_conflict for cause in causes)
 
     def _inserts(self) -> Iterator[Insert]:
+        """Yield an insert for each missing row that is safe to put back."""
         for row in self.table.rows(RowState.MISSING):
             if not self._conflicts.graph.why_held(row.id):
                 yield Insert(row.older, has_twin=self.twins > 0 and self._has_twin(row))
 
     def _updates(self, columns: tuple[str, ...]) -> Iterator[Update]:
+        """Yield an update for each changed row in which exactly these `columns` can safely be put back."""
         for row in self.table.rows(RowState.CHANGED):
             if self._columns_to_restore(row) == columns and not self._why_not_updated(row, columns):
                 yield Update(current=row.newer, restored=self._pair.pick(row.older, columns))
 
     def _columns_to_restore(self, row: Row) -> tuple[str, ...]:
-        """Return the named columns that differ, and the foreign keys whose parent returns."""
+        """Return the columns of a changed row that should get the snapshot's values again.
+
+        These are the ``--changed`` columns that differ, and the foreign keys that were set to NULL by the
+        deletion of a parent which is now put back.
+        """
         columns = set(self.named_columns)
         for link in self._links:
             unlinked = self._conflicts.unlinked_columns(link, row)
@@ -114,6 +123,7 @@ class TableRepair:
             return {Cause(Reason.DIFFERS, self.table.name)}
         if columns and self._pair.obstacle:
             return {Cause(Reason.OBSTACLE, self.table.name)}
+        # Build the row as it would be after the update, and check the parents that it would then point to.
         updated = list(row.newer)
         for name in columns:
             position = self._pair.positions[name]
@@ -126,8 +136,9 @@ class TableRepair:
         return causes
 
     def _has_twin(self, row: Row) -> bool:
-        """Return whether a new row has this missing row's content, which suggests that its key was
-        updated.
+        """Return whether a new row has this missing row's content under another key.
+
+        Then its key was probably updated, and putting it back would create a duplicate.
         """
         if not self._content_columns or not self.table.new:
             return False

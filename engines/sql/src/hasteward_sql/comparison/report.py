@@ -1,4 +1,4 @@
-"""The counts of a table, and what the user must know before applying the script. No text has a value."""
+"""Builds each table's counts, and the notes to read before applying the script. No note quotes row data."""
 
 from __future__ import annotations
 
@@ -115,6 +115,7 @@ def _left_out(dialect: Dialect, repair: TableRepair, *, is_branch: bool) -> Iter
 
 
 def _about_partitions(dialect: Dialect, repair: TableRepair) -> Iterator[TableNote]:
+    """Yield a warning if rows may be missing only because their partition was detached or dropped."""
     pair = repair.table.pair
     lost = set(pair.older.partitions) - set(pair.newer.partitions)
     if lost and repair.table.missing:
@@ -128,6 +129,7 @@ def _about_partitions(dialect: Dialect, repair: TableRepair) -> Iterator[TableNo
 
 
 def _about_inserts(repair: TableRepair) -> Iterator[TableNote]:
+    """Yield warnings about the script's inserts: likely duplicates, migration records, and added columns."""
     if repair.twins:
         yield TableNote(
             "rows.updated_key",
@@ -146,6 +148,7 @@ def _about_inserts(repair: TableRepair) -> Iterator[TableNote]:
 
 
 def _about_updates(repair: TableRepair) -> Iterator[TableNote]:
+    """Yield notes on the columns that the script updates: ``--changed`` columns, and nulled foreign keys."""
     updated = _updated_columns(repair)
     if named := sorted(updated & repair.named_columns):
         yield TableNote(

@@ -31,16 +31,21 @@ class Relations:
         return _reachable(tables, self.children)
 
     def parents_first(self, tables: Iterable[TableName]) -> list[TableName]:
-        """Sort tables. A child has more ancestors than its parent, unless both are in a circle."""
+        """Sort tables so that parents come before their children, the order in which rows can be inserted.
+
+        Counting ancestors is enough: a child has more than its parent, unless both are in a cycle.
+        """
         return sorted(tables, key=lambda table: (len(self.with_ancestors([table])), table))
 
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """`CompareOptions` with the names of the snapshot.
+    """The user's options, resolved to the snapshot's tables and columns.
 
-    `named` is empty without ``--table``. Rows may return to the `descendants` of the named tables. The
-    parents of all these are `related`, and are compared to see whether they are still the same rows.
+    `named` are the ``--table`` tables, if any. Rows may also return to their `descendants`. `related` adds
+    the ancestors of all these, which are compared to see whether they are still the same rows. `changed` has
+    the ``--changed`` columns, and `trusted` the ``--trust-key`` tables. `is_branch` is set for the data of a
+    diverged member, where the same key may stand for different rows.
     """
 
     named: set[TableName]
@@ -51,11 +56,11 @@ class Scope:
     is_branch: bool
 
     def asks_for(self, table: TableName) -> bool:
-        """Return whether all missing rows of the table are wanted."""
+        """Return whether all missing rows of the table are wanted: ``--table`` names it, or is not given."""
         return not self.named or table in self.named
 
     def compares(self, table: TableName) -> bool:
-        """Return whether the rows of the table are needed."""
+        """Return whether the table is compared. With ``--table``, only named and related tables are."""
         return not self.named or table in self.related
 
 
@@ -90,6 +95,7 @@ def resolve(dialect: Dialect, tables: Mapping[TableName, Table], options: Compar
 
 
 def _find_table(dialect: Dialect, tables: Mapping[TableName, Table], flag: str, typed: str) -> TableName:
+    """Return the table that the user has `typed` for the option `flag`. Raise InvalidInput if unknown."""
     table = dialect.find_table(typed, tables)
     if table is None:
         raise InvalidInput(
@@ -136,6 +142,7 @@ def _column_to_restore(table: Table, shown: str, typed: str) -> str:
 
 
 def _reachable(start: Iterable[TableName], neighbours: Mapping[TableName, set[TableName]]) -> set[TableName]:
+    """Return the `start` tables and all tables that can be reached from them through `neighbours`."""
     reached = set(start)
     waiting = list(reached)
     while waiting:

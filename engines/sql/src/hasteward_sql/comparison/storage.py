@@ -47,10 +47,15 @@ class Storage:
     """The open file. It grows to `limit` bytes at most, if that is given."""
 
     def __init__(self, sql: sqlite3.Connection, descriptor: int, folder: str, limit: int | None) -> None:
+        """Wrap the connection to the temporary SQLite file, which may grow to `limit` bytes if that is set.
+
+        The file has no name, so space is measured through its `descriptor`. `folder` is only for messages.
+        """
         self.sql = sql
         self._descriptor = descriptor
         self._folder = folder
         self._limit = limit
+        # The database may use the same disk, so some of it always stays free.
         self._reserve = min(self._free_on_disk() // 10, _LARGEST_RESERVE)
         self._ids = count(1)
 
@@ -138,12 +143,17 @@ class ValueSet:
         return self._sql.execute(query, self._member(value)).fetchone() is not None
 
     def _member(self, value: bytes) -> Record:
+        """Return the record that stands for `value` in this set: the set's ID and a short digest."""
         return self._id, blake2b(value, digest_size=16).digest()
 
 
 @contextmanager
 def open_storage(limit: int | None = None) -> Iterator[Storage]:
-    """An empty storage in TMPDIR, or else in /var/tmp or /tmp."""
+    """Open an empty temporary SQLite file of at most `limit` bytes, in TMPDIR, /var/tmp or /tmp.
+
+    The file is unlinked at once, so that a killed run leaves no rows behind. A lack of space inside the block
+    is raised as DependencyError.
+    """
     folder = _temporary_folder()
     try:
         descriptor, path = tempfile.mkstemp(prefix="hasteward-rows.", dir=folder)
@@ -170,6 +180,7 @@ def open_storage(limit: int | None = None) -> Iterator[Storage]:
 
 
 def _temporary_folder() -> str:
+    """Return TMPDIR if it is set. Otherwise prefer /var/tmp, because /tmp is often in memory."""
     if folder := os.environ.get("TMPDIR"):
         return folder
     preferred, fallback = _FOLDERS

@@ -22,6 +22,7 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
 
 def _tables(source: RestoreSource, schema: str) -> Iterator[Item]:
     """Yield an item for each table of a schema in the backup, with its size in the dump and on disk."""
+    # Correct the catalog first: it can differ from the dump if a migration ran during the backup.
     catalog = catalog_of(reconciled(source, [schema])[0].manifest)
     entry = catalog["schemas"][schema]
     part_sizes = source.manifest.part_sizes(f"tables:{schema}")

@@ -13,9 +13,10 @@ from hasteward_sql.mysql.restore.server.checks import check_source, check_table
 
 
 def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
-    """Write the selected schemas or table to `sink` as SQL. Return False if `options` select nothing.
+    """Write the selected schemas or table to `sink` as SQL, and return True.
 
-    The SQL of a single table names no schema, so it can be loaded into any schema.
+    Return False without writing if `options` have no selection: the caller then exports the whole dump. The
+    SQL of a single table names no schema, so it can be loaded into any schema.
     """
     if not options:
         return False
@@ -41,6 +42,9 @@ def _read_schemas(source: RestoreSource, names: list[str]) -> Chunks:
 
 
 def _read_table(source: RestoreSource, schema: str, table: str) -> Iterator[bytes]:
-    """Yield the definition and the rows of one table from the dump of its schema."""
+    """Yield the definition and the rows of one table from the dump of its schema.
+
+    Statements that create, drop or select the schema are stripped, so that the SQL loads into any schema.
+    """
     for _, chunks in source.read([f"tables:{schema}"]):
         yield from only_table(checked_head(chunks, strip=True), table)

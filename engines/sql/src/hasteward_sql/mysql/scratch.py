@@ -142,6 +142,8 @@ def _error_for_skipped(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
     fault.
     """
     texts = [object_failed(bad.database, bad.kind, bad.name, bad.reason).message for bad in skipped]
+    # An error with a hint is one that a setting can cause, except for `_UNLOADABLE`. The patterns expect a
+    # space after the error number.
     hints = [_hint_for(bad.reason.replace(":", " ")) for bad in skipped]
     if all(hints) and _HINTS[_UNLOADABLE] not in hints:
         return Untried(some_of(texts, "; "), hint=hints[0])
@@ -155,8 +157,9 @@ def _release(manifest: Manifest) -> str:
 
 @dataclass(slots=True)
 class MysqlScratch:
-    """A running `hasteward.ScratchServer`. `zone_known` says whether the manifest has the source's time
-    zone.
+    """A running `hasteward.ScratchServer`.
+
+    `zone_known` says whether the manifest has the source's time zone.
     """
 
     context: EngineContext
@@ -201,21 +204,25 @@ class MysqlScratch:
         return outcome
 
     def dump(self, sink: DumpSink) -> DumpProof:
-        """Dump the whole scratch server. Afterwards, its tables may be recreated to compare definitions."""
+        """Dump the whole scratch server, so that it can be compared with the backup.
+
+        From then on, definitions that differ in wording are compared by recreating them on this server. That
+        empties its tables, so it must not happen before the dump.
+        """
         proof = dump(self.context, self.cluster, self.server, sink)
         self._digests = DefinitionComparer(self.context, self.server).digests
         return proof
 
     def inventory(self) -> Inventory:
-        """Return a new inventory, which reads the cluster's or the scratch server's dump for the
-        comparison.
-        """
+        """Return a new reader that digests a dump's objects, to compare the backup with its restored copy."""
         now = self.context.clock.now()
         return DumpInventory(_USER, self._digests_now, zone_known=self.zone_known, now=now)
 
     def _digests_now(self, definitions: Mapping[str, Definition]) -> Mapping[str, int]:
-        """Digest `definitions` with the current function, which `dump` replaces even for older
-        inventories.
+        """Return a digest of each definition, by the method that applies at the time of this call.
+
+        `dump` replaces the comparison by text with one on the server. This indirection makes inventories that
+        were created before the dump use the new method too.
         """
         return self._digests(definitions)
 
@@ -257,6 +264,7 @@ def start(
         )
     if answer.exit_status != 0:
         raise RunFailed(f"the scratch server did not start: {stderr}", code="scratch.start")
+    # The server is disposable, so plans that change it need no confirmation.
     approving = replace(context, approve=lambda _: True)
     server = replace(connect(approving, place, user=_USER, password=""), scratch=True)
     _require_scratch_server(approving, server, folder)

@@ -66,6 +66,7 @@ def open_journal(context: EngineContext, server: Server, names: Collection[str])
         f"CREATE DATABASE {identifier(journal)}",
         use(journal),
         create_marker_sql(journal),
+        # "": this schema stands in for no live schema
         *origin_sql(context, journal, ""),
         set_mark_sql(journal, PART, json.dumps(list(names)).encode()),
         what="writing down which accounts are made",
@@ -85,6 +86,7 @@ def create_accounts(context: EngineContext, server: Server, creates: Mapping[str
         if statements:
             server.load(context, ["".join(statements.values()).encode()], what="the accounts", short=True)
     except RunFailed:
+        # Retry one by one, so that a refused account does not prevent the others.
         for name, create in statements.items():
             try:
                 server.load(context, [create.encode()], what=f"account {name}", short=True)
@@ -113,7 +115,10 @@ def _read_existing(context: EngineContext, server: Server, names: Collection[str
 
 
 def _fingerprint(account: Account) -> str:
-    """Return a hash of the account's CREATE statement, kept too short to recover the password from."""
+    """Return a hash of the account's CREATE statement, by which a later change of password is noticed.
+
+    It is kept too short to recover the password from.
+    """
     return hashlib.sha256(encoded(account.create)).hexdigest()[:4]
 
 
@@ -175,6 +180,7 @@ def own_grants(name: str, grants: Sequence[str]) -> list[str]:
     """
     lines = [line for line in grants if line.strip()]
     _, host = split_account_name(name)
+    # Only a role has no host.
     if host is not None:
         return lines
     own = []
@@ -211,7 +217,8 @@ def split_account_name(name: str) -> tuple[str, str | None]:
 def old_host_notes(names: Collection[str], old: str, new: str) -> list[str]:
     """Return a note for each account that is bound to the host name `old`, if the `new` name differs.
 
-    The notes do not suggest RENAME USER, which would leave views and programs without their definer.
+    `old` is the short name of the machine that was backed up, and `new` is the machine of the restore. The
+    notes do not suggest RENAME USER, which would leave views and programs without their definer.
     """
     if new.lower().partition(".")[0] == old:
         return []

@@ -33,7 +33,7 @@ class LogEnd:
 
 
 def status_sql(server: Server) -> str:
-    """Return the statement that shows the end of the log and its filters, on either product."""
+    """Return the statement that shows the binary log's end and filters. MySQL 8.2 has renamed it."""
     renamed = server.flavour is Flavour.MYSQL and server.release >= (8, 2)
     return "SHOW BINARY LOG STATUS" if renamed else "SHOW MASTER STATUS"
 
@@ -45,14 +45,20 @@ def grant_sql(server: Server, privileges: Sequence[str]) -> str:
 
 
 def omits_replicated(context: EngineContext, server: Server) -> bool:
-    """Return whether the server is a replica that does not log what it replicates."""
+    """Return whether the server is a replica that does not log what it replicates.
+
+    Its binary log then lacks the writes of other servers, so a point-in-time recovery cannot use it.
+    """
     word = "replica" if server.release >= (8, 0, 26) else "slave"
     forwards, *channels = server.lines(context, f"SELECT @@log_{word}_updates; SHOW {word} STATUS")
     return forwards == "0" and bool(channels)
 
 
 def position_obstacle(context: EngineContext, server: Server) -> str:
-    """Return why no dump of this MySQL server can get a binary log position; "" if nothing prevents it."""
+    """Return why no dump of this MySQL server can get a binary log position; "" if nothing prevents it.
+
+    A point-in-time recovery replays the log from that position, so the log must also fit the dump.
+    """
     if server.release < OLDEST:
         return "that needs MySQL 8.0 or newer"
     if not server.privileges.has_any(["REPLICATION CLIENT", "SUPER"]):

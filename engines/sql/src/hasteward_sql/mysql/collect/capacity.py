@@ -76,7 +76,7 @@ def _free_bytes(df: bytes, machine: Machine) -> int | None:
     """Return the free bytes in the output of ``df -P -k``, or None if they are not known.
 
     The second line looks like ``/dev/sda1 1000 400 600 40% /``. A tmpfs takes memory, so it counts for at
-    most half of the machine's memory.
+    most half of the machine's free memory.
     """
     match df.partition(b"\n")[2].split():
         case [b"tmpfs", _, _, free, *_] if free.isdigit():
