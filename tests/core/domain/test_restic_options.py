@@ -40,3 +40,9 @@ def test_the_ssh_command_of_one_repository_is_never_used_for_the_other() -> None
         "give both the same options, and tell them apart in the configuration of ssh or rclone",
         "repository.option",
     )
+
+
+def test_two_repositories_may_share_one_ssh_command() -> None:
+    options = ResticOptions(("sftp.command=ssh there -s sftp",))
+
+    assert options.reading_from(options, "sftp").flags == options.flags

@@ -64,3 +64,7 @@ def test_a_rounded_size_has_a_decimal_only_below_ten(count: int, text: str) -> N
 )
 def test_a_short_age_has_one_unit(seconds: int, text: str) -> None:
     assert short_age(seconds) == text
+
+
+def test_a_short_age_counts_only_whole_days() -> None:
+    assert short_age(2.9 * 86400) == "2d"

@@ -12,10 +12,12 @@ import pytest
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.scheduling.attention import Reason, attention_reasons, breaks_promise, promise_of
 from hasteward.scheduling.evidence import (
+    AbandonedScratch,
     Damaged,
     Fact,
     FailedRun,
     Gaps,
+    InterruptedRepair,
     NearlyFull,
     Obstacle,
     Promised,
@@ -200,3 +202,38 @@ def test_a_backup_that_has_shrunk_as_a_whole_names_no_part() -> None:
     shrunk = replace(GAP, code="backup.shrunk", subject="")
 
     assert only_reason(Gaps("near", (shrunk,), "")).summary == "backup has shrunk"
+
+
+def test_an_interrupted_repair_leads_to_another_repair() -> None:
+    assert only_reason(InterruptedRepair("r1", "-c db")) == Reason(
+        "repair",
+        "",
+        NOW,
+        "repair.interrupted",
+        "the repair of run r1 was interrupted",
+        "repair is unfinished",
+        "hasteward repair -c db",
+    )
+
+
+def test_an_interrupted_repair_says_that_failover_is_off_and_why_a_fence_stays() -> None:
+    reason = only_reason(InterruptedRepair("r1", "-c db", failover_off=True, held="db-2 is half cloned"))
+
+    assert (reason.code, reason.summary) == ("repair.paused", "failover is off")
+    assert reason.text == (
+        "the repair of run r1 was interrupted and has left the database's operator paused, "
+        "so failover is off; db-2 is half cloned"
+    )
+
+
+def test_an_abandoned_scratch_cluster_is_to_be_discarded() -> None:
+    assert only_reason(AbandonedScratch("db-x", "-c db")) == Reason(
+        "scratch",
+        "",
+        NOW,
+        "scratch.abandoned",
+        "an interrupted recovery has left the scratch cluster db-x with its volumes",
+        "scratch cluster was left",
+        "hasteward discard db-x -c db",
+        item="db-x",
+    )

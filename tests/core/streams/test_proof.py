@@ -155,3 +155,10 @@ def test_only_the_prompt_beginning_is_passed_on_at_once() -> None:
     assert [bytes(piece) for piece in hold.feed(memoryview(data[:-5]))] == [data[:4]]
     assert list(hold.feed(memoryview(data[-5:]))) == []
     assert b"".join(hold.end()) == data[4:]
+
+
+def test_a_prompt_byte_is_passed_on_as_soon_as_it_cannot_be_part_of_the_trailer() -> None:
+    hold = TrailerHold(prompt=1)
+
+    assert list(hold.feed(memoryview(b"a" * TRAILER_LENGTH))) == []
+    assert [bytes(piece) for piece in hold.feed(memoryview(b"b"))] == [b"a"]

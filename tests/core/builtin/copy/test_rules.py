@@ -101,3 +101,12 @@ def test_a_recovered_snapshot_is_copied_only_if_its_type_is_asked_for() -> None:
     assert [
         list(lack.parts) for lack in missing_backups(source, [], SnapshotFilter(type="recovered"))[0]
     ] == [source]
+
+
+def test_a_backup_without_a_manifest_has_arrived_with_its_data() -> None:
+    _, data = backup("pg", 1)
+    unproven = replace(data, tags=replace(data.tags, proof=""))
+    missing, _ = missing_backups([unproven], [], ALL)
+
+    assert not_arrived(missing, []) == [unproven]
+    assert not_arrived(missing, copies([unproven])) == []

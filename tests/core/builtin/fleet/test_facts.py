@@ -141,3 +141,10 @@ def test_the_first_of_several_gaps_is_the_reason() -> None:
     (judgement,) = judged(backup(1, gap("wiki"), gap("shop"), schedule=DAILY), 1)
 
     assert judgement.reason == "wiki is missing"
+
+
+def test_the_gap_of_a_job_without_a_schedule_hides_no_other_gap() -> None:
+    listed = backup(1.2, gap("cron"), schedule_name="cron", selection="/etc")
+    listed += backup(1.4, gap("shop"), schedule=DAILY, schedule_name="all")
+
+    assert [gap_ids(assessment) for assessment in judged(listed, 1.5)] == [["shop", "cron"]]

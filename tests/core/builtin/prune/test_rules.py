@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hasteward.builtin.prune.leftovers import leftovers
-from hasteward.builtin.prune.rules import decide
+from hasteward.builtin.prune.rules import decide, snapshots_of
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshots.identity import to_tag
@@ -312,3 +312,39 @@ def test_a_recovered_snapshot_stays_until_it_expires_and_is_not_counted() -> Non
 
     assert kept(*found, last=1) == {"a": ("expires 2026-07-01",), "c": ("last", "newest proven")}
     assert gone(*found, last=1) == {"b": ("expired 2026-06-30",)}
+
+
+def test_every_snapshot_is_either_kept_or_removed() -> None:
+    newest, older, oldest = one("a", DAY), one("b", 2 * DAY), one("c", 3 * DAY)
+
+    decisions = decide([newest, older, oldest], Policy(last=1, daily=0, weekly=0, monthly=0), NOW)
+
+    assert snapshots_of(decisions, kept=True) == [newest.snapshot]
+    assert snapshots_of(decisions, kept=False) == [older.snapshot, oldest.snapshot]
+
+
+def test_a_backup_that_may_share_damage_does_not_displace_an_intact_backup() -> None:
+    suspect = replace(one("a", DAY), suspect=True)
+
+    assert set(kept(suspect, one("b", 2 * DAY), last=1)) == {"a", "b"}
+
+
+def test_a_damaged_backup_does_not_displace_an_unproven_backup() -> None:
+    damaged = replace(one("a", DAY, proven=False), damaged=True)
+
+    assert set(kept(damaged, one("b", 2 * DAY, proven=False), last=1)) == {"a", "b"}
+
+
+def test_a_backup_of_another_cluster_casts_no_doubt_on_a_date() -> None:
+    slow = one("a", 4 * DAY, made=DAY)
+    older = one("b", 5 * DAY, made=5 * DAY)
+    foreign = one("c", 2 * DAY, made=2 * DAY, cluster="other")
+
+    assert set(gone(slow, older, foreign, last=1)) == {"b"}
+
+
+def test_a_backup_with_the_same_date_casts_no_doubt_on_a_date() -> None:
+    prompt = one("a", 4 * DAY, made=4 * DAY)
+    slow = one("b", 4 * DAY, made=DAY)
+
+    assert set(kept(prompt, slow, last=1)) == {"b"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from made_snapshots import acceptance, backup, data, gap, with_manifest
 
-from hasteward.domain.backups.history import by_series, needed_for_gaps, open_gaps, own_backups
+from hasteward.domain.backups.history import by_series, last_compared, needed_for_gaps, open_gaps, own_backups
 from hasteward.domain.snapshots.gaps import NOT_COMPARED
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries
 
@@ -70,3 +70,9 @@ def test_an_open_gap_needs_its_last_good_backup_and_its_record(
     later: list[Snapshot], expected: dict[str, str]
 ) -> None:
     assert needed_for_gaps(entries(backup(1) + later)) == expected
+
+
+def test_the_newest_backup_stands_in_if_none_was_checked_for_gaps() -> None:
+    series = entries(backup(1, BLIND) + backup(2, BLIND))
+
+    assert last_compared(series).snapshot.id == "day2"

@@ -85,3 +85,8 @@ def test_only_ssh_needs_quoted_words() -> None:
 )
 def test_only_sudo_and_local_containers_surely_lead_to_this_machine(prefix: str, expected: bool) -> None:
     assert is_this_machine(prefix.split()) is expected
+
+
+def test_a_prefix_of_three_words_is_never_shortened() -> None:
+    assert is_place("nice -n 5", ["nice", "-n", "5"])
+    assert not is_place("sudo -u …", ["sudo", "-u", "dba"])

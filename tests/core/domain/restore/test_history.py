@@ -157,3 +157,8 @@ def test_an_outdated_plan_names_the_last_run() -> None:
     planned.require_unchanged(planned)
     with pytest.raises(Refused, match=r"another restore or undo has run \(b\) since"):
         planned.begun("b", "5").require_unchanged(planned)
+
+
+def test_a_plan_is_outdated_when_the_history_has_gone() -> None:
+    with pytest.raises(Refused, match="another restore or undo has run since"):
+        Restores().require_unchanged(Restores.read("", [FIRST]))

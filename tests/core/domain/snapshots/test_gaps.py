@@ -117,3 +117,10 @@ def test_the_gap_of_an_incomplete_database_says_how_to_close_it() -> None:
 
 def test_only_acceptances_accept_gaps() -> None:
     assert accepted_ids([acceptance("a+b"), record(SnapshotType.DAMAGE, 1, settles="c")]) == {"a", "b"}
+
+
+def test_a_gap_names_the_paths_of_its_last_good_backup_only_if_that_lacks_some() -> None:
+    good = data(1, selection="/etc&/srv")
+
+    assert STORED.shown((), good, "/etc&/srv").last_without_paths == ()
+    assert STORED.shown((), good, "/home&/srv").last_without_paths == ("/srv",)

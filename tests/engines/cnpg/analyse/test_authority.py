@@ -314,3 +314,7 @@ def test_wal_is_read_only_where_it_can_decide() -> None:
     assert fork_to_compare(FORMER, unread) is None
     for member in (PRIMARY, standby("pg-2", 0x70, 0x50), foreign, unread):
         assert fork_to_compare(member, PRIMARY) is None
+
+
+def test_a_missing_primary_is_given_as_the_reason() -> None:
+    assert "names pg-1 as its primary, which does not exist" in decide_authority(seen(BEHIND)).reason

@@ -145,3 +145,10 @@ def test_a_standby_with_every_commit_is_behind_nobody() -> None:
     evidence = seen(PRIMARY, complete)
 
     assert better_candidate(evidence, decide_authority(evidence), complete) == ""
+
+
+def test_a_member_with_other_wal_does_not_hide_a_better_candidate() -> None:
+    member = compared(SHORTER, 0x60, to="pg-3", alike=DIFFERENT)
+    evidence = seen(down("pg-1", RECYCLED), member, LONGER, stopped("pg-4", 0x61))
+
+    assert better_candidate(evidence, decide_authority(evidence), member) == "pg-4"

@@ -340,3 +340,11 @@ def test_a_person_may_go_on_without_a_position_only_if_no_read_can_tell_more(
         illegible,
         newest,
     )
+
+
+def test_the_members_of_several_new_components_are_all_empty() -> None:
+    reseeded = (serving(1, 1, "b", "V", empty=True), serving(2, 1, "c", "W", empty=True))
+
+    standing = decide_authority(seen(serving(0, 9, "a"), *reseeded)).standings
+
+    assert (standing["db-1"], standing["db-2"]) == (Standing.EMPTY, Standing.EMPTY)

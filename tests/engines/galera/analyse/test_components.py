@@ -9,10 +9,13 @@ import pytest
 from hasteward_galera.analyse.components import (
     Component,
     components,
+    is_serving,
+    members_by_load,
     new_and_empty,
     possible_writers,
     servers_keep_starting,
     serves_by_probe,
+    synced_members,
 )
 from hasteward_galera.evidence import MemberEvidence
 
@@ -105,3 +108,26 @@ def test_a_ready_pod_stands_in_for_a_query_only_if_our_role_allows_none(doubt: d
 def test_servers_keep_starting_only_in_an_outage(other: MemberEvidence, starting: bool) -> None:
     assert servers_keep_starting(seen(serving(0, 9, primary=False), other)) is starting
     assert not servers_keep_starting(seen(serving(0, 9), other))
+
+
+def test_only_a_synced_server_that_answers_is_serving() -> None:
+    synced, joining, silent = serving(0, 9), serving(1, 9, state="Joining"), member(2)
+
+    assert synced_members(seen(synced, joining, silent)) == ["db-0"]
+    assert is_serving(synced)
+    assert not is_serving(joining)
+    assert not is_serving(silent)
+
+
+def test_the_least_busy_member_of_a_component_is_the_best_source() -> None:
+    evidence = seen(
+        serving(0, 9, "abcde"),
+        serving(1, 9, "abcde"),
+        serving(2, 9, "abcde"),
+        serving(3, 9, "abcde", queue=5),
+        serving(4, 9, "abcde", desynced=True),
+        serving(5, 9, "f"),
+        primary="db-0",
+    )
+
+    assert members_by_load(evidence, components(evidence)[0]) == ["db-2", "db-1", "db-3", "db-0", "db-4"]
