@@ -80,7 +80,10 @@ class Schema:
 
     @property
     def loading(self) -> bool:
-        """Whether a restore is loading this schema under its own name and has not completed it."""
+        """Whether a restore is loading this schema under its own name and has not completed it.
+
+        Until then the schema has a marker table, which otherwise only hasteward's own schemas have.
+        """
         return MARKER_TABLE in self.tables and not is_ours(self.name)
 
     @property
@@ -118,7 +121,7 @@ class Schema:
 
     @property
     def unsafe(self) -> tuple[str, ...]:
-        """Tables whose storage engine has no consistent snapshot in a transaction."""
+        """The tables that a dump may catch in mid-change, because their engine has no snapshots."""
         tables = (name for name in self.content if name not in self.sequences)
         return tuple(name for name in tables if self.tables[name].upper() not in _CONSISTENT_ENGINES)
 
@@ -295,7 +298,11 @@ def _build_schema(name: str, fields: Mapping[str, Any]) -> Schema:
 
 
 def _add_table(fields: dict[str, Any], row: list[str | None]) -> None:
-    """Add the catalog row of a table, view or sequence to the `fields` of a future `Schema`."""
+    """Add the catalog row of a table, view or sequence to the `fields` of a future `Schema`.
+
+    The row's `remark` is the comment of a view, of a table that cannot be opened, or of a restore's
+    placeholder table. For any other table it is CREATE_OPTIONS.
+    """
     name, kind, engine, size, changed, remark = row
     if kind == "VIEW":
         fields.setdefault("views", []).append(name)
@@ -311,6 +318,7 @@ def _add_table(fields: dict[str, Any], row: list[str | None]) -> None:
     fields["tables"][str(name)] = engine or ""
     fields.setdefault("sizes", {})[str(name)] = int(size or 0)
     fields["changed"] = max(fields.get("changed", ""), changed or "")
+    # The files of such a table may lie outside of the data directory.
     if any(option in (remark or "") for option in ("DATA DIRECTORY", "partitioned")):
         fields.setdefault("placed", []).append(name)
     if kind == "SYSTEM VERSIONED":
@@ -374,6 +382,7 @@ def read_accounts(
 ) -> list[Account]:
     """Read the CREATE statement and the grants of the accounts `names`; by default of all, roles first."""
     names = names or read_account_names(context, server)
+    # Many accounts are read by one command. This line shows where the output for each account begins.
     separator = f"hasteward {context.run.id}"
     setting = "SET print_identified_with_as_hex = 1; " if server.flavour is Flavour.MYSQL else ""
     queries = []

@@ -238,7 +238,11 @@ class Server:
         return release(self.version)
 
     def words(self, program: str, options: Sequence[str], *, password_file: str) -> list[str]:
-        """Return the command line for a client program. The option file must be the first option."""
+        """Return the command line for a client program, with the connection options and `options`.
+
+        `password_file` is the path at which the program can read `feed`, the option file with the password. A
+        client accepts that path only as its first option.
+        """
         option = "--defaults-file" if self.option_files else "--defaults-extra-file"
         first = [f"{option}={password_file}"] if self.password else []
         return [program, *first, *self.connection(), "--default-character-set=utf8mb4", _PACKET, *options]
@@ -282,7 +286,11 @@ class Server:
         return file_options + [f"--{setting}" for setting in settings]
 
     def asking(self, purpose: SessionPurpose = SessionPurpose.ASKING) -> list[str]:
-        """Return the client options that override option files and set up the session for `purpose`."""
+        """Return the client options that override option files and set up the session for `purpose`.
+
+        `found` has the session's default variables. Before the first query it is empty, and only the row
+        limit is lifted. `timestamp` sets the session's clock.
+        """
         init_command = (
             set_statement(self.found, purpose, galera=self.galera) if self.found else FIRST_STATEMENT
         )
@@ -300,9 +308,10 @@ class Server:
         return self.words(self.dumper, words, password_file="/dev/stdin")  # noqa: S106 - not a password
 
     def _dump_settings(self) -> list[str]:
-        """Return the options that set the dump program's session variables. Raise Refused if it has none.
+        """Return the dump program's options that override session variables which would change a dump.
 
-        If MariaDB's program lacks --init-command, it accepts the command in a connection string for --host.
+        They pass a SET statement: by --init-command, or, to a MariaDB program without that option, in a
+        connection string for --host. Raise Refused if a SET is needed and cannot be passed.
         """
         has_option = b"init-command" in self.dumper_help
         by_host = self._takes_connection_string()
@@ -333,7 +342,10 @@ class Server:
         return numbers >= (10, 11) or (10, 6, 12) <= numbers < (10, 7)
 
     def _host(self) -> str:
-        """Return the host that the dump program connects to; "" for the socket."""
+        """Return the host that the dump program connects to; "" for the socket.
+
+        If no address was given, the program takes the host from its option files, and its --help shows it.
+        """
         if not self.address:
             configured = _HOST.search(self.dumper_help)
             return configured[1].decode() if configured else ""
@@ -398,9 +410,12 @@ class Server:
     ) -> StreamProof:
         """Pipe SQL into the client, which stops at the first error unless `force` is set.
 
-        `short` and `known` are passed to `upload`. With `silent`, a heartbeat lets a few statements run for
-        any time without output, as long as the server still answers other connections. The client's echo of a
-        failed statement is removed from the error, because it may hold rows or passwords.
+        `what` names the work in error messages, and `schema` is the default schema. `short` speeds up a
+        script that fits into memory. `known` is the digest of `chunks`, if the caller has it.
+
+        `silent` is for statements that run long without output: a heartbeat keeps them from counting as
+        stalled while the server still answers other connections. The client's echo of a failed statement is
+        removed from the error, because it may hold rows or passwords.
         """
         # without --comments the client removes those in the bodies of stored programs
         options = [*self.asking(SessionPurpose.WRITING), "--batch", "--binary-mode", "--comments"]
@@ -439,7 +454,7 @@ class Server:
             raise
 
     def run(self, context: EngineContext, *statements: str, what: str) -> None:
-        """Run these statements in one session."""
+        """Run these statements in one session, or raise RunFailed. `what` names the work in the error."""
         self.load(context, [script(statements)], what=what, short=True)
 
 
@@ -527,6 +542,7 @@ def connect(
         return server
     server = replace(server, grants=_read_grants(context, server))
     if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
+        # Only an administrator may set these variables. Our sessions set none that is missing from `found`.
         settable = {name: value for name, value in server.found.items() if name not in RESTRICTED}
         return replace(server, found=settable)
     return server
@@ -543,14 +559,16 @@ def _facts_sql(*, requires_tls: bool) -> str:
 
 
 def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
-    """Complete `blank` from `output`: the answer to `_facts_sql`, a line ``@@``, and the dump program's help.
+    """Return `blank`, a server known only by its login, completed with its version, settings and grants.
 
-    Raise RunFailed if TLS is required and the connection was not encrypted.
+    `output` has the answer to `_facts_sql`, a line ``@@``, and the dump program's help. Raise RunFailed if
+    TLS is required and the connection was not encrypted.
     """
     facts, _, dumper_help = output.partition(b"\n@@\n")
     first_line, *lines = facts.decode().split("\n")
     version, lower_case, limit, zone = _decode_row(first_line)
     variables = dict(line.split("\t", 1) for line in lines if re.match(r"\w+\t", line))
+    # The query's own session had lifted sql_select_limit. `limit` is the value from before that.
     variables[LIMIT] = str(limit)
     # MariaDB's client continues without TLS if it need not verify a certificate
     if requires_tls and not variables.pop("Ssl_cipher", ""):
@@ -573,10 +591,11 @@ def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
 
 
 def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Server, Captured]:
-    """Run the script `FIND_PROGRAMS` with the query `sql`, and return the server and the script's output.
+    """Find the client and the dump program and run the first query `sql`, all in one shell script.
 
-    If a ~/.my.cnf could override our password, the script only lists the client's option files. They are then
-    added to the server, and the script runs again.
+    Return the server and the script's output. If a ~/.my.cnf could override our password, the script only
+    lists the client's option files. It then runs again with an option file that includes these files before
+    our password, and the returned server remembers them.
     """
     question = blank._query_command(sql)  # noqa: SLF001  its own
     argv = list(question.argv)
@@ -597,6 +616,7 @@ def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Ser
 def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:
     """Read the user's grants including its active roles, with names quoted as in our later sessions."""
     sql = "SHOW GRANTS"
+    # The grant of a role has no ON. MySQL lists a role's privileges only if USING names the role.
     has_roles = any(" ON " not in line for line in server.grants)
     if server.flavour is Flavour.MYSQL and has_roles:
         ((roles,),) = server.rows(context, f"SELECT {as_hex('CURRENT_ROLE()')}")

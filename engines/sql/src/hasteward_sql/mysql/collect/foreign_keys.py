@@ -57,7 +57,10 @@ class ForeignKeyDefinition:
 
 
 def involving(crossings: Iterable[CrossSchemaKey], schema: str) -> list[CrossSchemaKey]:
-    """Return the foreign keys from or to `schema`. Keys of a restore's own schemas are handled already."""
+    """Return the foreign keys from or to `schema`, which a swap of it must drop and add again.
+
+    Keys of tables in hasteward's own schemas are left out, because the restore has handled them already.
+    """
     return [key for key in crossings if schema in {key.schema, key.target} and not is_ours(key.schema)]
 
 
@@ -112,7 +115,7 @@ def serialized(keys: Iterable[ForeignKeyDefinition]) -> bytes:
 def add_keys(
     context: EngineContext, server: Server, marks: Sequence[tuple[Mapping[str, bytes], str]]
 ) -> None:
-    """Add the recorded foreign keys that are missing, and warn about each key that the server refuses.
+    """Add back the foreign keys that were dropped for a swap. Warn of each key that the server refuses.
 
     Each entry of `marks` has the rows of a marker table, and the name of the row that lists the keys.
     """
@@ -141,7 +144,8 @@ def add_keys(
 def _restore_index_name(context: EngineContext, server: Server, key: ForeignKeyDefinition) -> None:
     """Give the index of a re-added foreign key its former name.
 
-    The server names an index that it creates for a key after that key.
+    The server names an index that it creates for a key after that key. The former name is the only one of
+    `key.indexes`, the table's indexes before the drop, that is missing now.
     """
     if not key.indexes or key.name in key.indexes:
         return
@@ -175,9 +179,11 @@ def redirect_keys(chunks: Chunks, targets: Collection[str]) -> Iterator[bytes]:
 def drop_waiting_keys(
     context: EngineContext, server: Server, waiting: str, live: str, stored: Sequence[CrossSchemaKey]
 ) -> bytes:
-    """Drop the foreign keys that `redirect_keys` has changed in the loaded schema `waiting`.
+    """Drop the foreign keys into other schemas from the loaded schema `waiting`, before it replaces `live`.
 
-    Return them for the marker table, with their real targets from `stored`, to be added to `live` later.
+    For the load, these keys were pointed at a nonexistent schema (`_NOWHERE`); `stored` has their real
+    targets from the manifest. Return the real definitions as JSON for the marker table, so that they can be
+    added to `live` after the swap.
     """
     keys = read_keys(context, server, [replace(crossing, schema=waiting) for crossing in stored])
     target = {(crossing.table, crossing.key): crossing.target for crossing in stored}

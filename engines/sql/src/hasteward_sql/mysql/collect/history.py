@@ -83,6 +83,7 @@ def read_survey(context: EngineContext, server: Server) -> Survey:
         for name, run in loading.items()
         if MARKER_TABLE in schemas[name].tables or schemas[name].empty
     }
+    # The run and live schema of each restore that a finished undo has reverted.
     undone = {(entry.of, entry.live) for entry in kept if not entry.half}
     kept = [entry for entry in kept if not is_obsolete(marks[entry.name], schemas)]
     for entry in _filled_schemas(marks, record):
@@ -99,7 +100,11 @@ def read_survey(context: EngineContext, server: Server) -> Survey:
 def _filled_schemas(
     marks: Mapping[str, Mapping[str, bytes]], record: Mapping[str, bytes]
 ) -> list[KeptSchema]:
-    """Return an entry for each missing or empty schema that a restore has filled or begun to fill."""
+    """Return an entry for each missing or empty schema that a restore has filled or begun to fill.
+
+    Such a restore keeps no replaced schema, so an undo needs these entries. They come from the `record` of
+    runs, and from the marker tables (`marks`) of the schemas that are still incomplete.
+    """
     by_schema = {entry.live: entry for entry in incomplete_schemas(marks)}
     for entry in _parse_filled(record):
         # The schema may have been emptied since, and another run may have begun to load it.
@@ -112,7 +117,10 @@ def _filled_schemas(
 def _subjects_from_marks(
     marks: Mapping[str, Mapping[str, bytes]], kept: Sequence[KeptSchema]
 ) -> dict[str, RunSubject]:
-    """Infer from the marker tables which schemas each run worked on. Older releases did not record that."""
+    """Infer from the marker tables which schemas each run worked on. Older releases did not record that.
+
+    Where clusters share a server, this tells whose run it was.
+    """
     schemas: dict[str, set[str]] = {}
     for rows in marks.values():
         if "run" in rows and "live" in rows:
@@ -120,13 +128,17 @@ def _subjects_from_marks(
     for entry in kept:
         if entry.run in schemas:
             schemas[entry.run].update([entry.live, *entry.beside])
+        # An undo also names a schema of the run that it has reverted.
         if entry.of:
             schemas.setdefault(entry.of, set()).add(entry.live)
     return {run: RunSubject(tuple(sorted(names))) for run, names in schemas.items()}
 
 
 def _local_share(share: ServerShare, server: Server) -> ServerShare:
-    """Return `share` with its schema names in lower case, if the server has lower_case_table_names."""
+    """Return `share` with its schema names in lower case, if the server has lower_case_table_names.
+
+    `share` selects the schemas that belong to this cluster, and must match the names that the server lists.
+    """
     if not server.lower_case:
         return share
     selected = tuple(name.lower() for name in share.selection.databases)
@@ -191,6 +203,7 @@ class Recorder:
         self._context = context
         self._server = server
         self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas))
+        # The missing or empty schemas that earlier runs have filled; their entries name no kept schema.
         self._filled = [entry for entry in survey.kept if not entry.name]
         self._versions = _versions(survey.schemas)
         self._swapped = False
@@ -205,8 +218,10 @@ class Recorder:
         self._store(self._restores, self._filled)
 
     def swapped(self, new: Sequence[KeptSchema] = (), *, undo: bool = False) -> None:
-        """Record that this run is about to change live data, and to fill the missing or empty schemas
-        `new`.
+        """Record that this restore, or `undo`, is about to change live data.
+
+        `new` are the missing or empty schemas that it fills. Nothing is kept of them, so a later undo needs
+        the record to find them.
         """
         run = self._context.run
         self._swapped = True
@@ -224,7 +239,10 @@ class Recorder:
 
     @contextlib.contextmanager
     def attempt(self) -> Iterator[None]:
-        """Revert the `swapped` entry in the record if the block fails and leaves nothing to undo."""
+        """If the block fails and leaves nothing to undo, record that this run has changed no live data.
+
+        A change is recorded before it is made, so the record would otherwise claim one that never happened.
+        """
         try:
             yield
         except BaseException:
@@ -237,6 +255,7 @@ class Recorder:
         """Return whether this run has left a kept or incomplete schema, and so has changed live data."""
         survey = read_survey(self._context, self._server)
         run = self._context.run.id
+        # A filled schema has no kept schema (`name`), and counts only while it has its own marker table.
         return any(entry.run == run and (entry.name or entry.live) in survey.marks for entry in survey.kept)
 
     def _store(self, restores: Restores, filled_schemas: Sequence[KeptSchema]) -> None:

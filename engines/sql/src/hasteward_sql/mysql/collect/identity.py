@@ -35,12 +35,16 @@ def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
     words = [value or "" for value in (*row, server.address.host)]
     answer = capture(context, server.place, ["sh", "-c", _READ_ARIA_UUID, "sh", *words])
     digits = "".join(answer.stdout.decode("ascii", "replace").split())
+    # The script prints nothing if the file is unreadable, or may belong to another server than the socket.
     known = answer.exit_status == 0 and len(digits) == _UUID_DIGITS and set(digits) != {"0"}
     return {ARIA: digits} if known else {}
 
 
 def holds_data(context: EngineContext, server: Server) -> bool:
-    """Return whether any user table has a row. The tables are queried, since row counts are estimates."""
+    """Return whether any user table has a row. The tables are queried, since row counts are estimates.
+
+    Schemas that a restore has kept or is still working on do not count.
+    """
     queries = []
     for name, schema in read_schemas(context, server).items():
         markers = {MARKER_TABLE, WAITING, SWAPPED} & schema.tables.keys()

@@ -27,8 +27,9 @@ _NOBODY = "0"
 
 
 def require_idle(context: EngineContext, server: Server) -> None:
-    """Raise Refused while another run changes the server, because a plan would take its work for
-    leftovers.
+    """Raise Refused while another run holds the server's writer lock.
+
+    A plan that is made meanwhile would mistake that run's work for leftovers.
     """
     if _uses_lock(context, server):
         _require_no_writer(context, server, server.plain(context, _holder_sql(_WRITER)).strip())
@@ -99,9 +100,7 @@ def _holder_sql(locks: list[str]) -> str:
 
 
 def _run_lock(run: str) -> str:
-    """Return the quoted name of an extra lock that `run` holds, so that other runs can say who blocks
-    them.
-    """
+    """Return the quoted name of an extra lock that `run` holds, so that a blocked run can name it."""
     return quoted(f"hasteward run {run}")
 
 
@@ -109,6 +108,7 @@ def _acquire(context: EngineContext, server: Server, session: Coprocess, *, read
     """Take a reader lock or the writer lock in `session`. Raise Refused if another run is in the way.
 
     The other side's locks are checked only afterwards, so two runs that start together cannot both pass.
+    GET_LOCK has no shared mode, so a backup (`reading`) takes the first free one of many reader locks.
     """
     candidates = _READERS if reading else _WRITER
     tries = " ".join(f"WHEN GET_LOCK({name}, 0) THEN 1" for name in candidates)
@@ -124,7 +124,10 @@ def _acquire(context: EngineContext, server: Server, session: Coprocess, *, read
 
 
 def _require_no_writer(context: EngineContext, server: Server, holder: str) -> None:
-    """Raise Refused if the session `holder` has the writer lock, and name its run if that is recorded."""
+    """Raise Refused unless the writer lock is free. `holder` is the ID of its session, or `_NOBODY`.
+
+    The error names the last recorded run if the same session also holds the lock named after that run.
+    """
     if holder == _NOBODY:
         return
     who = "another restore, undo or discard"

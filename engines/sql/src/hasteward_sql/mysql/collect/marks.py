@@ -138,8 +138,9 @@ def is_marked_complete(marks: Mapping[str, bytes]) -> bool:
 def incomplete_schemas(marks: Mapping[str, Mapping[str, bytes]]) -> list[KeptSchema]:
     """Return an entry for each user schema that a restore has begun to fill but has not completed.
 
-    Earlier versions stored no time. The text "an unknown time" sorts after every real time. That is right,
-    because any later run of such a version would have dropped the schema.
+    The marker row ``job`` is the time of the run, which earlier releases did not store. Its substitute, "an
+    unknown time", sorts after every real time, so the run counts as the latest. That is right, because a
+    later run of such a release would have dropped the schema.
     """
     return [
         filled_schema(
@@ -156,7 +157,8 @@ def incomplete_schemas(marks: Mapping[str, Mapping[str, bytes]]) -> list[KeptSch
 def kept_name(job: str, name: str, taken: Collection[str], *, lower_case: bool) -> str:
     """Return a free name for the schema that keeps the replaced data of `name`.
 
-    It ends with `name`, or with the first free number if that would be too long or is `taken`.
+    It ends with `name`, or with the first free number if that would be too long or is `taken`. `job` is the
+    run's timestamp, and `lower_case` is for a server with lower_case_table_names.
     """
     suffixes = chain([name], count(1))
     while True:
@@ -218,6 +220,7 @@ def interrupted_runs(kept: Sequence[KeptSchema], loading: Mapping[str, str]) -> 
     restore has a kept schema while another schema is still `loading`, or has already been reverted by an
     undo.
     """
+    # `half` marks an unfinished swap. In the entry of an undo, `of` is the restore that it reverts.
     died_in_swap = [entry.of or entry.run for entry in kept if entry.half]
     with_kept_schema = {entry.run for entry in kept if entry.name}
     undone_or_loading = [entry.of for entry in kept] + list(loading.values())
@@ -225,7 +228,11 @@ def interrupted_runs(kept: Sequence[KeptSchema], loading: Mapping[str, str]) -> 
 
 
 def is_obsolete(marks: Mapping[str, bytes], schemas: Mapping[str, Schema]) -> bool:
-    """Return whether a run has created a schema or table that was dropped since, leaving nothing to undo."""
+    """Return whether a run has created a schema or table that was dropped since, leaving nothing to undo.
+
+    `marks` are the run's marker rows. They have ``made`` if the run has created the schema ``live``, or only
+    its ``table``. A table that the server cannot open (`unread`) still exists.
+    """
     live = schemas.get(mark_text(marks, "live"))
     table = mark_text(marks, "table")
     if "made" not in marks:
@@ -267,8 +274,10 @@ def swap_flag_table(schema: str) -> str:
 
 
 def rename_swap_flag(schema: str, *, back: bool = False) -> str:
-    """Return the RENAME clause for the flag table, which atomically records a swap or its reversal
-    (`back`).
+    """Return the clause for a swap's RENAME that renames the empty flag table in `schema`.
+
+    RENAME is atomic, so after a crash the flag's name shows whether the swap has happened. `back` is for the
+    RENAME that reverts the swap.
     """
     names = (SWAPPED, WAITING) if back else (WAITING, SWAPPED)
     return " TO ".join(qualified(schema, name) for name in names)

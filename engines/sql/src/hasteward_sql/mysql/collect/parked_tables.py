@@ -60,9 +60,10 @@ def read_links(context: EngineContext, server: Server, table: TableName) -> list
 
 
 def parked_name(home: str) -> str:
-    """Return the temporary name that the table of the schema `home` has while it is in a live schema.
+    """Return the temporary name of a table that is parked in a live schema to get or lose its triggers.
 
-    The name is a short hash, because the server derives the names of constraints from it.
+    The name identifies `home`, the hasteward schema that the table comes from or goes to. It is a short hash,
+    because the server derives the names of constraints from it.
     """
     return f"{PARKED_PREFIX}{hashlib.sha256(encoded(home)).hexdigest()[:8]}"
 
@@ -70,7 +71,8 @@ def parked_name(home: str) -> str:
 def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
     """Return `schema` without the `parked` tables and their triggers, as a dump should contain it.
 
-    A table that a killed restore has left under a temporary name is not user data.
+    A table that a killed restore has left under a temporary name is not user data. It is listed among the
+    `standins`, which the dump program is told to skip.
     """
     triggers = {name: table for name, table in schema.trigger_tables.items() if table not in parked}
     return replace(

@@ -64,6 +64,7 @@ def check_backup_privileges(context: EngineContext, server: Server, selection: S
 def _sees_routines(server: Server) -> bool:
     """Return whether the user can read the definitions of all routines, whoever their definer is."""
     if server.flavour is Flavour.MARIADB:
+        # Routines are stored in the schema mysql, like accounts.
         return server.sees_accounts
     return server.privileges.has_any(["SELECT", "SHOW_ROUTINE"])
 
@@ -169,6 +170,7 @@ def missing_grants(wanted: Iterable[str], have: Iterable[str]) -> list[str]:
         granted = granted_by_scope.get(scope, set())
         if "ALL PRIVILEGES" in granted:  # This covers everything except the grant option.
             privileges &= {_GRANT_OPTION}
+        # USAGE means "no privileges", so it is never missing.
         if privileges - granted - {"USAGE"}:
             missing.append(line)
     return missing

@@ -59,7 +59,7 @@ def needed_first(names: Iterable[str], needs: Needs) -> list[str]:
 def read_schema_dependencies(
     context: EngineContext, server: Server, schemas: Mapping[str, Schema]
 ) -> SchemaDependencies:
-    """Read which of these schemas depend on each other through views or column defaults."""
+    """Read which schemas use each other in views or column defaults, to dump them in a loadable order."""
     if len(schemas) == 1 or server.scratch:
         return SchemaDependencies()
     views: Needs = {}
@@ -85,7 +85,7 @@ def _read_dependencies(
         f"SELECT TABLE_SCHEMA, {column} FROM information_schema.{table}"
         f" WHERE {not_system_schema('TABLE_SCHEMA')} AND {foreign}"
     )
-    # the alias of a table may be the name of a schema too
+    # Only a pair that names a real object counts, because "a.b" may also be a table's alias and a column.
     objects: set[tuple[str, str]] = set()
     for schema in schemas.values():
         objects.update((schema.name, name) for name in schema.tables)

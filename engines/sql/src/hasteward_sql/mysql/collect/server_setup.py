@@ -116,6 +116,7 @@ def server_options(catalog: Catalog, settings: Iterable[tuple[str, str]]) -> lis
     # Older manifests record only this variable, and outside of "setup".
     lower_case = catalog.get("lower_case_table_names") or 0
     recorded = {"lower_case_table_names": lower_case, **setup.get("variables", {})}
+    # Somebody else may have written the manifest, so only known variables with harmless values are taken.
     values = dict(_DEFAULTS)
     for name, value in recorded.items():
         if name in _VARIABLES and _SAFE_VALUE.fullmatch(str(value)):

@@ -148,7 +148,8 @@ def _show_views(
 def _diagnose(context: EngineContext, server: Server, schema: Schema, view: View) -> View:
     """Return a view that the server reports as broken, marked as invalid unless only a definer is missing.
 
-    Preparing the view's query as the current user shows which is the case.
+    Preparing the view's query as the current user shows which is the case. A view that only lacks a definer
+    can still be restored.
     """
     query = re.split(rf" VIEW {re.escape(identifier(view.name))}{_COLUMNS} AS ", view.create, maxsplit=1)[-1]
     query = re.sub(r" WITH (CASCADED|LOCAL) CHECK OPTION$", "", query)
@@ -194,6 +195,7 @@ def views_sql(views: Iterable[View], accounts: Collection[str]) -> bytes:
         parts.append(view.sql(without_definer=is_orphan))
         if is_orphan:
             orphans.append(view)
+    # In reverse order, so that the views that a view is built on still have a definer that exists.
     parts += [view.sql() for view in reversed(orphans)]
     return b"".join(parts) or b"-- no views\n"
 
@@ -220,7 +222,10 @@ def view_statements_in(text: bytes) -> dict[str, bytes]:
 
 
 def view_at(text: bytes, line: int) -> str:
-    """Return the name of the view whose statement or settings are in `line` (counted from 1), or ""."""
+    """Return the view that `line` of `text` belongs to, or "", to name the view in a client's error.
+
+    Lines count from 1. The SET statements before a CREATE VIEW belong to that view.
+    """
     if line < 1:
         return ""
     for unit in scan([text]):

@@ -14,7 +14,12 @@ from hasteward_sql.mysql.facts.quoting import identifier, qualified
 
 
 def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
-    """Yield the checks before the first write, which also lock the rows that will be updated."""
+    """Yield the steps that stop the script, before any write, if the table is not as it was reviewed.
+
+    Rows to insert (`rows.group` is None) must still be missing. Rows to update must be unchanged, and are
+    locked. `filler_count` is not 0 if the script's other inserts may create these rows through triggers.
+    """
+    # Each INSERT into the temporary table ends with a row of NULLs, so these rows count the INSERTs.
     table = rows.table.name
     yield steps.stop_if(
         f"(SELECT COUNT(*) FROM {rows.name} AS staged WHERE NOT ({rows.is_row})) <> {rows.statement_count}",
@@ -79,7 +84,8 @@ def is_absent(alias: str, key: Sequence[str]) -> str:
 def check_unique(steps: StepChain, rows: StagedRows, lock: str = "") -> Iterator[str]:
     """Yield steps that stop the script if a live row has a unique value of a row to insert.
 
-    The server enforces unique keys too, but MariaDB's error does not name the table.
+    The server enforces unique keys too, but MariaDB's error does not name the table. `lock` is a locking
+    clause for the queries, such as FOR UPDATE.
     """
     for key in rows.other_keys:
         reason = f"table {rows.table.name}: another row has the unique {', '.join(key)} of a missing row"
@@ -87,7 +93,10 @@ def check_unique(steps: StepChain, rows: StagedRows, lock: str = "") -> Iterator
 
 
 def check_parents(steps: StepChain, rows: StagedRows) -> Iterator[str]:
-    """Find and lock the parents of rows that were inserted without foreign_key_checks."""
+    """Yield steps that lock the parents of rows inserted without foreign_key_checks, or stop without one.
+
+    The script also stops if the table has got a new foreign key, which these steps would not check.
+    """
     table = rows.table
     yield steps.stop_if(
         "(SELECT COUNT(*) FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA ="
@@ -109,7 +118,7 @@ def check_parents(steps: StepChain, rows: StagedRows) -> Iterator[str]:
 
 
 def check_stored(steps: StepChain, rows: StagedRows) -> Iterator[str]:
-    """Compare what the table holds after all writes with what was reviewed."""
+    """Yield steps that stop the script if, after all writes, triggers have changed the reviewed rows."""
     yield _check_present(steps, rows, "a trigger has removed a row or changed its key")
     yield steps.stop_if(
         f"NOT @hasteward_accept_trigger_changes AND {differs(rows, rows.written)}",
@@ -137,7 +146,10 @@ def _check_no_doubles(steps: StepChain, rows: StagedRows) -> str:
 
 
 def _earlier_count(rows: StagedRows) -> str:
-    """Return the variable with the number of live rows before the first write."""
+    """Return the SQL variable that holds the live table's row count from before the first write.
+
+    It is named after the temporary table of `rows`, and so is unique in the script.
+    """
     return f"@{rows.name}"
 
 

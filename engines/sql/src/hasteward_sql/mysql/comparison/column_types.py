@@ -22,7 +22,11 @@ def base_type(column_type: str) -> str:
 
 
 def spelling(column_type: str) -> str:
-    """Return a name that the types share whose values are dumped alike."""
+    """Return a name for the way in which a dump writes the values of this column type.
+
+    If a column's old and new type give the same name, as INT and BIGINT do, its dumped values can still be
+    compared as text.
+    """
     base = base_type(column_type)
     if column_type.endswith(" zerofill"):
         return column_type
@@ -61,6 +65,7 @@ def _without_leading_zeros(value: bytes) -> bytes:
 
 
 def _fold_text(value: bytes, *, ignores_padding: bool, ignores_case: bool, ignores_accents: bool) -> bytes:
+    """Return `value` without the differences that its collation ignores, so that equal keys match."""
     text = value.decode(errors="surrogateescape")
     if ignores_padding:
         text = text.rstrip(" ")

@@ -30,7 +30,11 @@ def compare_with_server(
     options: CompareOptions,
     dump: Callable[[DumpSink, Selection], DumpProof],
 ) -> RowComparison:
-    """Compare `source` with what `dump` writes. The script is meant for `server`."""
+    """Compare the rows of the backup `source` with the live rows of `server`.
+
+    `dump` writes a dump of the selected live data to a sink. `server` itself only decides the case of names,
+    and the client command that is suggested for putting rows back.
+    """
     client = client_command(server)
     dialect = MysqlDialect(context.run.id, options, client=client, lower_case=server.lower_case)
 
@@ -46,16 +50,24 @@ def compare_backups(context: EngineContext, source: RestoreSource, options: Comp
 
 
 def without_position(server: Server) -> Server:
-    """The server for a dump that seeks no position in the binary log, which can take MySQL many starts."""
+    """Return `server` as if it had no binary log, so that its dump does not look for a log position.
+
+    A comparison needs no position, and on a busy MySQL, finding it can restart the dump program many times.
+    """
     return replace(server, found={**server.found, LOG_BIN: "OFF"})
 
 
 def _no_live_dump(_sink: DumpSink, _without_rows: Sequence[TableName]) -> NoReturn:
+    """Stand in for the dump of the live data where two backups are compared. It is never called."""
     raise AssertionError("two backups are compared without a server")
 
 
 def client_command(server: Server) -> list[str]:
-    """A client that reads statements from its standard input, in the place where our own clients run."""
+    """Return the client command that is suggested to the user for applying a script from standard input.
+
+    It runs where our own clients run, and never contains the password. A local client prompts for it. In a
+    container (``exec``), it comes from the environment variables of the official images.
+    """
     place = server.place
     if isinstance(place, PodRef):
         prefix = ["kubectl", "exec", "-i", "-n", place.namespace, place.name, "-c", place.container, "--"]

@@ -133,14 +133,17 @@ def _add_key(table: DumpedTable, match: re.Match[bytes]) -> None:
 
     A key on prefixes counts too: values whose prefixes are unique are unique themselves.
     """
+    # System versioning adds the ROW END column to each key, but only current rows are compared.
     key = tuple(name for name in _names(match[1]) if name != table.row_end)
     if key and table.stored.keys() >= set(key):
         table.unique_keys.append(key)
+        # The second group is USING HASH. MariaDB enforces such a key, but cannot search it.
         if match[2] and not match[0].startswith(b"PRIMARY"):
             table.hashed_keys.append(key)
 
 
 def _add_reference(table: DumpedTable, match: re.Match[bytes]) -> None:
+    """Record a foreign key of `table`. Its schema is left empty if the parent is in the same schema."""
     columns, schema, parent, parent_columns, actions = match.groups(b"")
     reference = TableReference(
         columns=_names(columns),

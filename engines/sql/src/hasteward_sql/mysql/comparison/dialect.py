@@ -44,29 +44,36 @@ class MysqlDialect:
         return name.lower() if self._lower_case else name
 
     def sections(self, manifest: Manifest) -> Collection[str]:
-        """Return the schema's tables, and its programs for the triggers."""
+        """Return the sections of a backup to read: the schema's tables, and its programs for the triggers.
+
+        Raise if the backup lacks the schema.
+        """
         spellings = {self._fold_name(name): name for name in catalog_of(manifest).get("schemas", {})}
         schema = spellings.get(self._fold_name(self._schema), self._schema)
         check_source(manifest, [schema])
         return [f"tables:{schema}", f"programs:{schema}"]
 
     def selection(self, without_rows: Sequence[TableName]) -> Selection:
-        """Return what the live dump must hold.
+        """Return the selection for the live dump: this schema, without the rows of `without_rows`.
 
         The dump program ignores the case of the names that it leaves out, so `Orders` keeps its rows if there
         is also a table `orders`.
         """
+        # The first reader has read the backup.
         namesakes = Counter(name.lower() for name in self._readers[0].tables)
         names = [f"{self._schema}.{name}" for (name,) in without_rows if namesakes[name.lower()] == 1]
         return Selection(databases=(self._schema,), exclude_table_data=tuple(map(glob.escape, names)))
 
     def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> SchemaReader:
-        """Return a reader for one dump."""
+        """Return a reader that passes a dump's rows to `take_rows`, for the tables that `wants_rows` accepts.
+
+        The reader is kept, because the script needs the table definitions that it collects.
+        """
         self._readers.append(SchemaReader(self._schema, take_rows, wants_rows, self._fold_name))
         return self._readers[-1]
 
     def shown(self, table: TableName) -> str:
-        """Return the name without schema and quotes."""
+        """Return a table's name as ``--table`` takes it. In these products a `TableName` has one part."""
         return table[0]
 
     def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
@@ -78,11 +85,11 @@ class MysqlDialect:
         return None
 
     def keeps_values(self, old: Column, new: Column) -> bool:
-        """Return whether both types are dumped alike."""
+        """Return whether a column's old and new type are dumped alike, so that its values can be compared."""
         return spelling(old.type) == spelling(new.type)
 
     def write_script(self, script: Script) -> Iterable[bytes]:
-        """Return the SQL, for the tables as the newer side defines them."""
+        """Return the SQL that puts rows back, for the tables as the newer dump (read last) defines them."""
         return write_script(replace(script, database=self._schema), self._readers[-1].tables, self._run_id)
 
     def client(self) -> tuple[str, ...]:

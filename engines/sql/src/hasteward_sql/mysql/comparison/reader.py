@@ -33,6 +33,10 @@ class _RowConverter:
     """Passes on the stored columns of a table's current rows. `listed` are the columns that INSERT names."""
 
     def __init__(self, table: DumpedTable, listed: Sequence[str], take_rows: TakeRows) -> None:
+        """Prepare to pass the rows of `table` to `take_rows`, as tab-separated lines.
+
+        `listed` are the columns that the dump's INSERT names; if it names none, the rows have all columns.
+        """
         names = list(listed or table.all_columns.names)
         self.table = table
         #: False if a migration has changed the table between its definition and its rows
@@ -44,6 +48,7 @@ class _RowConverter:
         self._held = bytearray()
 
     def add(self, piece: bytes) -> None:
+        """Buffer the next piece of an INSERT's rows, and pass them on in blocks that fit the CPU's cache."""
         for start in range(0, len(piece), _BLOCK_BYTES):
             block = piece[start : start + _BLOCK_BYTES]
             self._held += block
@@ -51,7 +56,10 @@ class _RowConverter:
                 self.flush()
 
     def flush(self) -> None:
-        """Pass on the buffered whole rows as tab-separated lines, unless their number of columns is wrong."""
+        """Pass on the buffered whole rows as tab-separated lines, unless their number of columns is wrong.
+
+        That happens if the table was altered during the dump. `fits` is then false for good.
+        """
         # A line break is always between rows, because those in values are escaped.
         end = self._held.rfind(b"\n") + 1
         lines = as_lines(bytes(self._held[:end]))
@@ -72,7 +80,7 @@ class _RowConverter:
 
 
 class SchemaReader:
-    """The `DumpReader` of MariaDB and MySQL. `fold_name` gives names as the newer side's server has them."""
+    """The `DumpReader` of MariaDB and MySQL."""
 
     def __init__(
         self,
@@ -81,6 +89,10 @@ class SchemaReader:
         wants_rows: Callable[[TableName], bool],
         fold_name: Callable[[str], str],
     ) -> None:
+        """Prepare to pass the rows of `schema` to `take_rows`, for the tables that `wants_rows` accepts.
+
+        `fold_name` puts a name in lower case if the server of the newer dump ignores case.
+        """
         self.tables: dict[str, DumpedTable] = {}
         self._schema = schema
         self._take_rows = take_rows
@@ -92,10 +104,11 @@ class SchemaReader:
         #: the head of the last INSERT; the next statements of its table have the same
         self._head = b""
         self._converter: _RowConverter | None = None
+        #: the tables that were altered during the dump, so that their rows do not fit their definition
         self._torn: set[str] = set()
 
     def begin(self, kind: str, name: str) -> None:
-        """Start a section."""
+        """Start a section of the dump. All sections except this schema's tables and programs are ignored."""
         self._section = ""
         if kind in {"tables", "programs"} and self._fold_name(name) == self._fold_name(self._schema):
             self._section, self._schema = kind, name
@@ -150,6 +163,7 @@ class SchemaReader:
             self._define(self._fold_name(title[1]), unit.data)
 
     def _define(self, name: str, create: bytes) -> None:
+        """Record a table from its CREATE TABLE, with its parents' names in the same case as `tables` has."""
         table = read_definition(self._schema, name, create)
         table.references = [replace(key, parent=self._fold_name(key.parent)) for key in table.references]
         self.tables[name] = table
@@ -163,7 +177,10 @@ class SchemaReader:
         self._converter = None
 
     def _add_trigger_feeds(self) -> None:
-        """Record which columns get their numbers from a sequence through a trigger."""
+        """Record which columns get their numbers from a sequence through a trigger.
+
+        The script must advance these sequences past the numbers that it puts back.
+        """
         for feed in feeds_of_programs(self._schema, bytes(self._programs)):
             schema, name = feed.holder.table
             table = self.tables.get(self._fold_name(name))
@@ -187,7 +204,10 @@ class SchemaReader:
             self.tables[name].fills = {inserts[write] for write in caused if write in inserts}
 
     def _triggers(self) -> defaultdict[tuple[str, bytes], list[str]]:
-        """Return the names of the triggers, by table and event."""
+        """Return the names of the INSERT and UPDATE triggers, by table and event.
+
+        The triggers with which a restore blocks writes (barriers) are left out.
+        """
         programs = bytes(self._programs)
         tables = trigger_tables(programs)
         triggers = defaultdict(list)
@@ -244,6 +264,7 @@ def _exact_keys(table: DumpedTable) -> list[tuple[str, ...]]:
 
 
 def _why_unwritable(table: DumpedTable) -> TableNote | None:
+    """Return why a script cannot safely put rows back into this table, or None if it can."""
     if table.engine.upper() not in TRANSACTIONAL:
         text = (
             f"it is not transactional ({table.engine}), so a script that stops could not undo its writes;"

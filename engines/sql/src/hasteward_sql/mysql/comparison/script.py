@@ -40,7 +40,11 @@ SET @hasteward_accept_trigger_changes = FALSE;
 
 
 def write_script(script: Script, tables: Mapping[str, DumpedTable], run_id: str) -> Iterator[bytes]:
-    """Yield the SQL, in pieces. `run_id` keeps apart the temporary tables of two files in one session."""
+    """Yield the SQL script that puts rows back, in pieces.
+
+    The rows go into temporary tables first, and are then checked and applied in one transaction. `run_id`
+    keeps apart the temporary tables of two files in one session.
+    """
     yield "".join(map(comment, script.comments)).encode()
     staged = _staged_rows(script, tables, run_id)
     if not staged:
@@ -64,6 +68,7 @@ def _staged_rows(script: Script, tables: Mapping[str, DumpedTable], run_id: str)
             name = identifier(f"hasteward_{run_id[-8:]}_{len(staged) + 1}")
             staged.append(StagedRows(name, change, tables[change.table.name[0]], group))
     inserts = [rows for rows in staged if rows.group is None]
+    # A filler is a table whose INSERT triggers insert into other tables, which must be written after it.
     fillers = [rows.table for rows in inserts if rows.table.fills]
     for rows in inserts:
         rows.filler_count = sum(_creates_rows(filler, rows.table) for filler in fillers)
@@ -93,6 +98,7 @@ def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> 
 
 
 def _heading(rows: StagedRows) -> str:
+    """Return the comment above a table's rows, which tells the reviewer how to leave a row out."""
     if rows.group is None:
         return comment(f"Table {rows.table.name}: rows to insert. Remove a line to leave its row out.")
     title = comment(f"Table {rows.table.name}: rows to update. Remove a line to leave its row as it is.")
@@ -127,6 +133,7 @@ def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
     The server checks foreign keys wherever an order allows it: only then does Galera notice that another
     member deletes a parent at the same time.
     """
+    # The tables whose rows are not inserted yet. Parents come first, so an awaited parent means a cycle.
     awaited = {rows.table.name for rows in staged if rows.group is None}
     unchecked = []
     for rows in sorted(staged, key=_writing_order):
@@ -152,8 +159,8 @@ def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
 def _writing_order(rows: StagedRows) -> tuple[bool, int]:
     """Return the sort key for writes: tables that triggers fill come late, foreign key updates last.
 
-    A trigger fails if its row exists already. A table sorts after the tables whose triggers fill it, because
-    its `filler_count` includes theirs.
+    A trigger would fail if we had inserted its row already. `filler_count` counts the tables whose triggers
+    insert into this table, even indirectly, so the table sorts after all of them.
     """
     return _updates_foreign_key(rows), rows.filler_count
 
@@ -186,6 +193,10 @@ def _zone_for_writing(rows: StagedRows) -> str:
 
 
 def _set_modes(steps: StepChain, rows: StagedRows, *, zone: str, checks_keys: bool = True) -> str:
+    """Return the step that sets foreign_key_checks, the time `zone` and the SQL mode for writing `rows`.
+
+    The mode is strict, unless a row has the ENUM value '', which strict mode rejects.
+    """
     mode = LENIENT_MODE if rows.has_empty_enum else STRICT_MODE
     return steps.set(f"foreign_key_checks = {int(checks_keys)}, time_zone = {zone}, sql_mode = '{mode}'")
 
@@ -225,7 +236,11 @@ def _updated_columns(rows: StagedRows) -> dict[str, str]:
 
 
 def _update(steps: StepChain, rows: StagedRows, condition: str = "") -> str:
-    # a column that is assigned to itself is not given the current time
+    """Return the step that copies the staged values into the live rows with the same key.
+
+    `condition` is appended to the WHERE clause, and so begins with AND.
+    """
+    # A column with ON UPDATE CURRENT_TIMESTAMP (`stamped`) keeps its value if it is assigned to itself.
     values = {name: f"live.{identifier(name)}" for name in rows.table.stamped}
     for live, staged in _updated_columns(rows).items():
         values[live] = f"staged.{identifier(staged)}"
@@ -237,7 +252,8 @@ def _update(steps: StepChain, rows: StagedRows, condition: str = "") -> str:
 def _advance_sequence(steps: StepChain, rows: StagedRows, feed: NumberFeed) -> Iterator[str]:
     """Yield steps that advance a sequence past the restored numbers, so that none is given out twice.
 
-    SETVAL never lowers a sequence, and takes only a literal. AUTO_INCREMENT advances by itself.
+    SETVAL never lowers a sequence, and takes only a literal. AUTO_INCREMENT advances by itself. `feed` names
+    the sequence (`origin`) and the column that gets its numbers (`holder`).
     """
     staged_columns = {live.lower(): staged for live, staged in rows.written.items()}
     if feed.form is NumberForm.COMPUTED or feed.holder.column not in staged_columns:
@@ -261,6 +277,7 @@ def _advance_sequence(steps: StepChain, rows: StagedRows, feed: NumberFeed) -> I
 
 
 def _add_to_summary(steps: StepChain, rows: StagedRows) -> str:
+    """Return the step that adds a count such as "orders: 3 inserted" to the script's final message."""
     verb = "inserted" if rows.group is None else "updated"
     line = f"CONCAT({text_sql(f'{rows.table.name}: ')}, COUNT(*), ' {verb}')"
     query = (

@@ -43,19 +43,26 @@ class StagedRows:
 
     @property
     def written(self) -> dict[str, str]:
-        """For each live column that gets a value, the staged column that holds the value."""
+        """For each live column that gets a value, the staged column that holds the value.
+
+        An insert (no `group`) writes all columns. An update is staged as the whole current row, followed by
+        extra columns with the restored values.
+        """
         if self.group is None:
             return {name: name for name in self.columns}
         return {name: f"hasteward_restored_{number}" for number, name in enumerate(self.group.columns, 1)}
 
     @property
     def is_row(self) -> str:
-        """The condition that leaves out the rows of NULLs."""
+        """The SQL condition that a staged row is real, and not the row of NULLs that ends each INSERT."""
         return f"staged.{identifier(self.change.key[0])} IS NOT NULL"
 
     @property
     def other_keys(self) -> list[tuple[str, ...]]:
-        """The other unique keys by which a live row can be found."""
+        """The unique keys, besides the comparison's key, by which a staged row can find its live row.
+
+        All their columns must be staged. Keys that MariaDB enforces by a hash cannot be searched.
+        """
         unusable = [self.change.key, *self.table.hashed_keys]
         return [
             key for key in self.table.unique_keys if key not in unusable and set(key) <= set(self.columns)
@@ -63,9 +70,11 @@ class StagedRows:
 
     @property
     def takes_back_keys(self) -> bool:
-        """Whether a row that a trigger creates under a new key gets its old key, by one of `other_keys`.
+        """Whether missing rows that triggers recreate under new keys are given their old keys again.
 
-        Not if its own triggers pass the new key on, or if an update may have to free the unique value first.
+        That needs triggers of other tables that insert here (`filler_count`). It is not done if this table's
+        own triggers pass the new key on (`fills`), or if an update may first have to free the unique value by
+        which such a row is found.
         """
         return bool(self.filler_count) and not self.table.fills and not self.change.updates
 
@@ -74,13 +83,17 @@ class StagedRows:
         return base_type(self.table.stored[column].type)
 
     def joined(self, join: str = "STRAIGHT_JOIN", key: Sequence[str] = ()) -> str:
-        """Return the tables `staged` and `live`, in the order that locks no other live rows."""
+        """Return SQL that joins the temporary table (``staged``) to the ``live`` table.
+
+        `key` defaults to the comparison's key. The staged rows are read first, so no other live row is
+        locked.
+        """
         names = map(identifier, key or self.change.key)
         condition = " AND ".join(f"live.{name} = staged.{name}" for name in names)
         return f"{self.name} AS staged {join} {identifier(self.table.name)} AS live ON {condition}"
 
     def create(self) -> str:
-        """Return the statement that creates the temporary table.
+        """Return the statement that creates the empty temporary table, with the live table's column types.
 
         The outer join makes all columns nullable. The primary key is for servers that demand one. In
         strict mode, MariaDB refuses a table whose longest possible row does not fit into a page.
@@ -105,7 +118,11 @@ class StagedRows:
         )
 
     def fill(self) -> Iterator[bytes]:
-        """Yield the statements that fill the temporary table, with one row on each line."""
+        """Yield the statements that fill the temporary table, with one row on each line.
+
+        Each statement ends with a row of NULLs. So a reviewer can remove any real line without breaking the
+        commas, and the script can count the statements that have arrived.
+        """
         sources = self._sources()
         head = f"INSERT INTO {self.name} ({', '.join(map(identifier, sources))}) VALUES\n"
         end = f"/* keep this line */ ({', '.join(['NULL'] * len(sources))});\n"
@@ -133,8 +150,10 @@ class StagedRows:
             yield b"(%b),%b\n" % (b", ".join(literals), remark)
 
     def _rows(self) -> Iterator[tuple[Sequence[bytes], bytes]]:
-        """Yield each row's values and trailing comment. An update has its current, then its restored
-        values.
+        """Yield each row's values, and the SQL comment for the end of its line.
+
+        An update has the current row, and then the restored values. An insert gets a comment if a new live
+        row differs from it only in its key (`has_twin`).
         """
         if self.group is None:
             for insert in self.change.inserts():
@@ -144,12 +163,14 @@ class StagedRows:
                 yield [*update.current, *update.restored], b""
 
     def _writer(self, column: str) -> WriteLiteral:
+        """Return the function that writes a value of this column as an SQL literal."""
         if column in self.table.all_columns.binary:
             return binary_literal
         return number_literal if self.type_of(column) in NUMBERS else string_literal
 
 
 def _batched(lines: Iterable[bytes]) -> Iterator[list[bytes]]:
+    """Group lines of VALUES into statements of at most `_STATEMENT_BYTES`. A longer line goes alone."""
     batch: list[bytes] = []
     size = 0
     for line in lines:

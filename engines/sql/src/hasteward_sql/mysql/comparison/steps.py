@@ -54,7 +54,11 @@ class StepChain:
         return f"@hasteward_state <=> 'step {self._number}'"
 
     def run(self, statement: str, failure: str) -> str:
-        """A statement that must succeed. If it writes to a live table, it must ask for `is_reached`."""
+        """Return a step that runs `statement`, and stops the script with the reason `failure` if it fails.
+
+        A client may go on after an error. So a statement that writes to a live table must have `is_reached`
+        in its own WHERE clause.
+        """
         return f"{statement};\n{self._advance(failure)}"
 
     def set(self, assignments: str) -> str:
@@ -62,7 +66,10 @@ class StepChain:
         return self.run(f"SET {assignments}", "a variable could not be set")
 
     def stop_if(self, condition: str, reason: str, *, source: str = "DUAL", lock: str = "") -> str:
-        """Return a step that stops the script if a row of `source` meets the condition."""
+        """Return a step that stops the script if a row of `source` meets the condition.
+
+        `source` is a FROM clause, and `lock` a locking clause such as FOR UPDATE.
+        """
         query = (
             f"SELECT COUNT(*) INTO @hasteward_count FROM {source}\n"
             f"  WHERE {self.is_reached} AND {condition} {lock}"
@@ -71,10 +78,10 @@ class StepChain:
         return f"{query.rstrip()};\n{self._advance('a check has failed', stop_case)}"
 
     def _advance(self, failure: str, extra_case: str = "") -> str:
-        """Return SQL that moves the script to its next step, or stores `failure` if the last statement
-        failed.
+        """Return SQL that moves @hasteward_state to the next step, or sets it to `failure` after an error.
 
-        `extra_case` is a further WHEN clause that stops the script.
+        A state that holds an earlier failure stays as it is. `extra_case` is a further WHEN clause that stops
+        the script.
         """
         was_reached = self.is_reached
         self._number += 1
@@ -85,7 +92,10 @@ class StepChain:
         )
 
     def open_session(self, database: str) -> str:
-        """Return the first steps: the session's variables, and the check of the database."""
+        """Return the first steps, which save and set the session's variables.
+
+        They stop the script if it runs in another database than intended, or inside an open transaction.
+        """
         savings = ",\n  ".join(f"{saved(name)} = @@{name}" for name in [*_SESSION, "autocommit"])
         settings = ",\n  ".join(f"{name} = {value}" for name, value in _SESSION.items())
         return "".join(
@@ -110,7 +120,8 @@ class StepChain:
     def begin(self, *, locks_absent_keys: bool) -> str:
         """Return the steps that open the transaction; at REPEATABLE READ if absent keys must be locked.
 
-        Autocommit is switched off, so that no statement commits by itself after a deadlock.
+        Autocommit is switched off, so that no statement commits by itself after a deadlock. The savepoint is
+        lost in a rollback, which lets the commit notice one.
         """
         isolation = ""
         if locks_absent_keys:
@@ -122,7 +133,11 @@ class StepChain:
         )
 
     def commit(self) -> str:
-        """The last steps. The commit is on the last line, so a file that lacks any lines changes nothing."""
+        """Return the last steps: commit if all steps have succeeded, else roll back and fail with the reason.
+
+        COMMIT can have no condition, so either it or a no-op is prepared. That runs on the file's last line,
+        so a file that is cut short changes nothing. The session gets its variables back in both cases.
+        """
         settings = ",\n  ".join(f"{name} = {saved(name)}" for name in _SESSION)
         release = self.run("RELEASE SAVEPOINT hasteward", "the transaction was rolled back")
         choice = f"IF({self.is_reached}, 'COMMIT AND NO CHAIN NO RELEASE', 'DO 0')"
@@ -152,9 +167,11 @@ class StepChain:
 
 
 def _select_by_default(database: str) -> str:
-    """Select the database only if none is selected: a session on a copy must never end up in production.
+    """Return SQL that selects `database` only if none is selected, so a trial on a copy stays there.
 
-    USE can have no condition and cannot be prepared, but the SQL mode decides where a string ends.
+    USE can have no condition and cannot be prepared. So it follows a backslash and a quote: with
+    NO_BACKSLASH_ESCAPES that quote ends a string and USE runs; otherwise USE is part of the string. Return ""
+    for a name whose characters would break this.
     """
     if not database.isprintable() or set(database) & set("'\\`"):
         return ""

@@ -39,7 +39,11 @@ WriteLiteral = Callable[[bytes], bytes]
 
 
 def as_lines(rows: bytes) -> bytes:
-    """Convert whole rows, each followed by its comma or semicolon, without looking at single values."""
+    """Convert the rows of an INSERT, such as ``(1,'a'),(2,'b');``, to tab-separated lines without quotes.
+
+    Each value gets one spelling, however it was dumped, so that lines can be compared. For speed, the text is
+    rewritten as a whole and not value by value. Each row must end with its comma or semicolon.
+    """
     if b"\\" in rows:
         rows = _NEEDLESS_ESCAPE.sub(b"", plain_quotes(rows))
     pieces = rows.replace(b"\t", rb"\t").split(b"'")
@@ -59,28 +63,34 @@ def as_lines(rows: bytes) -> bytes:
 
 
 def _from_hexadecimal(match: re.Match[bytes]) -> bytes:
+    """Decode a hexadecimal literal, so that it is spelled like the same value dumped as a string."""
     return _escaped(bytes.fromhex(match[1].decode()))
 
 
 def _escaped(content: bytes) -> bytes:
+    """Escape raw bytes as a value of a tab-separated line, which has no quotes, tabs or line breaks."""
     for byte, escape in _ESCAPES:
         content = content.replace(byte, escape)
     return content
 
 
 def _unescaped(value: bytes) -> bytes:
+    """Return the raw bytes of a value from a tab-separated line."""
     for byte, escape in reversed(_ESCAPES):
         value = value.replace(escape, byte)
     return value
 
 
 def number_literal(value: bytes) -> bytes:
-    """Return a value of a numeric column. Anything but a number is quoted."""
+    """Return the SQL literal for a value of a numeric column. Anything but a number or NULL is quoted."""
     return value if value.isdigit() or _NUMBER.fullmatch(value) else string_literal(value)
 
 
 def string_literal(value: bytes) -> bytes:
-    """Return a value as text on one line."""
+    """Return the SQL literal, on one line, for an escaped text value from a tab-separated line.
+
+    Text with unprintable characters is encoded, because an editor or a terminal might change them.
+    """
     if not _NEEDS_CARE.search(value):
         return b"'%b'" % value
     if value == NULL:
@@ -90,7 +100,7 @@ def string_literal(value: bytes) -> bytes:
 
 
 def binary_literal(value: bytes) -> bytes:
-    """Return a value of a binary column, which is written as text if it is text."""
+    """Return the SQL literal for an escaped binary value: a string if it is printable, else encoded."""
     if value == NULL:
         return b"NULL"
     content = _unescaped(value)
@@ -120,6 +130,7 @@ def _readable(content: bytes) -> bytes | None:
 
 
 def _encoded(content: bytes) -> bytes:
+    """Return a hexadecimal literal; for a long value base64, which is less likely to exceed a packet."""
     if len(content) > _LONGEST_HEXADECIMAL:
         return b"FROM_BASE64('%b')" % base64.b64encode(content)
     return b"X'%b'" % content.hex().encode()

@@ -85,7 +85,8 @@ class SavedSchema:
 class DumpAttempts:
     """The attempts to dump a server. After `run`, the fields describe what `writer` holds.
 
-    `flag` is `DumpOptions.flag_incomplete`.
+    `flag` is called with the schemas that a restore has left incomplete. `binlog_lock` allows a short pause
+    of writes, to find the position in the binary log.
     """
 
     context: EngineContext
@@ -138,6 +139,7 @@ class DumpAttempts:
             catalog["no_position"] = self.binlog.reason
             return f"no position in the binary log: {self.binlog.reason}"
         text = f"position in the binary log: {self.binlog['file']}:{self.binlog['offset']}"
+        # Set if the position holds only for the tables that were not changed before the dump ended.
         end = self._log_end
         if end is None:
             catalog["binlog"] = self.binlog
@@ -167,7 +169,8 @@ class DumpAttempts:
         """Return the binary log position of the finished dump, or the reason why it has none.
 
         If DDL ran meanwhile or a table has no snapshot, the position may not hold for every table. The end of
-        the log is then remembered, so that this can be checked later.
+        the log is then remembered, so that this can be checked later. `before` is the log's state before the
+        dump. `report` has the position: the comments of MariaDB's dump, or the search beside MySQL's dump.
         """
         after = read_log(self.context, self.server)
         if isinstance(after, NoPosition):
@@ -188,6 +191,7 @@ class DumpAttempts:
         search = None
         options = []
         if isinstance(log, BinlogState):
+            # MariaDB's dump program can report the position in comments. For MySQL it must be searched.
             if self.server.flavour is Flavour.MYSQL:
                 search = SnapshotSearch(self.context, self.server, may_lock=self.binlog_lock)
             else:
@@ -273,7 +277,11 @@ class DumpAttempts:
     def _write_schemas(
         self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
     ) -> DumpStream:
-        """Dump these schemas into `writer`. A failure caused by a migration raises `_ChangedError`."""
+        """Dump these schemas into `writer`. A failure caused by a migration raises `_ChangedError`.
+
+        `options` are extra options for the dump program. `search` finds MySQL's binary log position. Nobody
+        migrates a scratch server, so its errors are raised as they are.
+        """
         stream = DumpStream(self.context, self.server, self.writer, self.source, self.opening.accounts)
         try:
             stream.write(names, options, search)
@@ -288,8 +296,10 @@ class DumpAttempts:
         return read_stamps(self.context, self.server, name).get(name, {})
 
     def _changed_objects(self, name: str, dumped: DumpedTables, after: Stamps) -> list[str]:
-        """Return the objects of a schema that changed during its dump, judging by the catalog and the
-        dump.
+        """Return the names of the objects in the schema `name` that changed during its dump.
+
+        These are the objects whose checksum differs `after` the dump, the tables that only the catalog or
+        only the dump has, and the tables whose dumped rows do not fit their dumped definition (`torn`).
         """
         unexpected = (self.source.schemas[name].tables.keys() - {MARKER_TABLE}) ^ dumped.tables.keys()
         return sorted({*changed(self.source.stamps.get(name, {}), after), *unexpected, *dumped.torn})
@@ -308,6 +318,7 @@ class DumpAttempts:
     def _record_failure(self, error: _ChangedError) -> None:
         """Count and report a dump that a migration broke. A schema that fails too often is left out."""
         self._failures.update(error.schemas)
+        # Only the first attempts dump schemas together. Before any is given up, an error names just one.
         name = error.schemas[0]
         if self._failures[name] < _GIVE_UP:
             self._warn("dump.again", f"{error.message}; it begins again")
@@ -330,7 +341,10 @@ class DumpAttempts:
         self._flag_incomplete()
 
     def _flag_incomplete(self) -> None:
-        """Pass the schemas that a restore has left incomplete to the `flag` callback, each only once."""
+        """Pass the schemas that a restore has left incomplete to the `flag` callback, each only once.
+
+        ``latest`` and retention then do not count this dump as a backup of these schemas.
+        """
         if not self.flag:
             return
         unreported = [name for name in self.source.incomplete if name not in self._flagged]
@@ -345,7 +359,9 @@ class DumpAttempts:
 def _is_restorable(name: str, dumped: DumpedTables, before: DumpSource, after: DumpSource) -> bool:
     """Return whether the dump of a schema that changed meanwhile is still fit for a restore.
 
-    It must have every table that existed both before and after the dump, and the table of every trigger.
+    It must have every table that existed both before and after the dump, and the table of every trigger. No
+    table's rows may contradict its definition (`torn`), and the foreign keys into other schemas must be
+    unchanged.
     """
     old = before.schemas[name]
     new = after.schemas.get(name)

@@ -148,6 +148,7 @@ def _query_log(context: EngineContext, server: Server) -> BinlogState | NoPositi
 def _state_sql(server: Server) -> str:
     """Return the statements that show the binary log's state and, if permitted, prepared XA transactions."""
     if server.flavour is Flavour.MARIADB:
+        # BINLOG_GTID_POS is only tried, so that the query fails if the user may not call it.
         return f"{_STATE}; DO BINLOG_GTID_POS('', 4); XA RECOVER"
     # A prepared transaction that we may not see makes the replay fail at its commit.
     return f"{_STATE}; XA RECOVER" if server.privileges.has_any(["XA_RECOVER_ADMIN"]) else _STATE
@@ -171,15 +172,16 @@ def _snapshot_end(report: bytes | SnapshotSearch) -> LogEnd | NoPosition:
 def dump_position(
     before: BinlogState, after: BinlogState | NoPosition, report: bytes | SnapshotSearch
 ) -> BinlogPosition | NoPosition:
-    """Return a dump's position in the binary log, unless the readings `before` and `after` it cast doubt on
-    it.
+    """Return a dump's position in the binary log, or the reason why it has no trustworthy one.
 
-    `report` has the position: the comments of MariaDB's dump, or the search that ran beside MySQL's dump.
+    `before` and `after` are the log's states around the dump. `report` has the position: the comments of
+    MariaDB's dump, or the search that ran beside MySQL's dump.
     """
     if isinstance(after, NoPosition):
         return after
     if (after.server_id, after.hostname) != (before.server_id, before.hostname):
         return NoPosition("another server answered after the dump")
+    # The log and the dump may have these statements on different sides of the position.
     if any(map(_UNPROVABLE.match, after.ran_since(before))):
         return NoPosition("a change of accounts or XA PREPARE ran during the dump")
     end = _snapshot_end(report)

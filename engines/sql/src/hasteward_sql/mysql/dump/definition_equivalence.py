@@ -56,8 +56,11 @@ class DefinitionComparer:
         return by_text({**definitions, **equivalent})
 
     def _equivalent_definitions(self, stored: Mapping[str, Definition]) -> dict[str, Definition]:
-        """Recreate each object from its `stored` definition, and return the definitions that changed
-        nothing.
+        """Return the `stored` definitions that mean the same as the restored tables and views.
+
+        A server rewords definitions, so the texts cannot be compared. Instead each object is dropped in the
+        scratch server and created from its stored definition. It must then show the same SHOW CREATE as
+        before.
         """
         if not stored:
             return {}

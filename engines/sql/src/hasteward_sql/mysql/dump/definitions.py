@@ -72,7 +72,10 @@ def trigger_tables(programs: bytes) -> dict[str, str]:
 
 
 def orphaned_triggers(programs: bytes, tables: Iterable[str]) -> list[str]:
-    """Return the triggers whose table is certainly not among `tables`. Only ASCII names are compared."""
+    """Return the triggers whose table is certainly not among `tables`. Only ASCII names are compared.
+
+    A dump has such triggers if a migration ran between the dumps of its tables and its programs.
+    """
     existing = set(map(str.lower, tables))
     return [
         name
@@ -82,9 +85,10 @@ def orphaned_triggers(programs: bytes, tables: Iterable[str]) -> list[str]:
 
 
 def triggers_on(programs: bytes, tables: Mapping[str, str]) -> bytes:
-    """Return only the triggers on the keys of `tables`, each moved to the name that its table maps to.
+    """Return the dumped triggers of some tables, rewritten to be created on other table names.
 
-    A trigger is also left out if a later RENAME of the table would garble it.
+    `tables` maps each dumped name to the name that the table has now, such as its temporary name during a
+    swap. All other programs are left out, and so is a trigger that a later RENAME of its table would garble.
     """
     head, *rest = statements(programs)
     for statement in rest:
@@ -99,7 +103,11 @@ def triggers_on(programs: bytes, tables: Mapping[str, str]) -> bytes:
 
 
 def only_triggers(programs: bytes, names: Collection[str]) -> bytes:
-    """Return only the triggers `names` of dumped programs, without ALTER DATABASE; b"" for no names."""
+    """Return only the triggers `names` of dumped programs; b"" for no names.
+
+    A dump has ALTER DATABASE around a program from a time when its schema had another collation. These
+    statements are removed, so that creating the triggers leaves the schema as it is.
+    """
     if not names:
         return b""
     head, *rest = statements(programs)
@@ -112,7 +120,10 @@ def only_triggers(programs: bytes, names: Collection[str]) -> bytes:
 
 
 def replacing_triggers(programs: bytes) -> bytes:
-    """Return the programs with CREATE OR REPLACE (MariaDB only), and no IF NOT EXISTS, for each trigger."""
+    """Return the programs with CREATE OR REPLACE (MariaDB only), and no IF NOT EXISTS, for each trigger.
+
+    An existing trigger is then replaced in one step, so no write can bypass it meanwhile.
+    """
     head, *rest = statements(programs)
     for statement in rest:
         if statement.title()[0] == "trigger":
@@ -138,15 +149,18 @@ def _normalised(statement: Statement) -> bytes | None:
     Return None for a view that is invalid or was written by mysqldump: its wording cannot be compared.
     """
     end = statement.end
+    # Tokens 0 and 1 are CREATE and the definer.
     code = [statement.tokens[index] for index in statement.code() if 1 < index < end]
     words = [word if word.startswith(b"'") else word.strip(b'`"').lower() for word in code]
     return b" ".join(words) if statement.tokens[0].startswith(b"CREATE") else None
 
 
 def made_by_others(live: Iterable[bytes], recorded: Collection[bytes], *, altered: bool) -> set[Title]:
-    """Return the `live` programs and views that a restore has not `recorded`, except for its own barriers.
+    """Return the programs and views that somebody else has created during a swap, which must spare them.
 
-    They are compared by name, and with `altered` also by definition.
+    These are the objects in the `live` SQL that are not in the SQL that the restore has `recorded`. With
+    `altered`, an object with a changed definition counts too. The restore's own triggers that block writes
+    (barriers) never count.
     """
     known = _comparable_definitions(recorded)
     known_titles = {title for title, _ in known}
@@ -156,6 +170,7 @@ def made_by_others(live: Iterable[bytes], recorded: Collection[bytes], *, altere
     for title, definition in _comparable_definitions(live):
         _, name = title
         is_new = title not in known_titles
+        # A definition of None cannot be compared, and counts as unchanged.
         is_changed = bool(definition) and (title, definition) not in known and (title, None) not in known
         if not name.startswith(BARRIER_PREFIX) and (is_new or (altered and is_changed)):
             unknown.add(title)

@@ -48,12 +48,18 @@ def dump_command(server: Server, options: Sequence[str]) -> tuple[list[str], str
 
 
 def as_line(text: str) -> str:
-    """Return one line of ASCII that ``printf %b`` turns into `text`."""
+    """Return one line of ASCII that ``printf %b`` turns into `text`.
+
+    A shell script can then take any text from its standard input with a single ``read``.
+    """
     return _NOT_PLAIN.sub(lambda match: b"\\0%03o" % ord(match[0]), text.encode()).decode()
 
 
 def fits_command_line(options: Iterable[str]) -> bool:
-    """Return whether the options are safely within the kernel's limit for a command line."""
+    """Return whether the options are safely within the kernel's limit for a command line.
+
+    Each argument also costs `_POINTER` bytes, for its pointer and its closing NUL.
+    """
     return sum(len(option.encode()) + _POINTER for option in options) <= _ARGUMENT_BYTES
 
 

@@ -79,6 +79,7 @@ def report_staleness(context: EngineContext, server: Server) -> None:
         _report_without_privilege(context, server)
         return
     for channel in channels:
+        # Newer MySQL has renamed the columns, and `staleness` expects the old names.
         renamed = {
             name.replace("Replica_", "Slave_").replace("Source", "Master"): value
             for name, value in channel.items()

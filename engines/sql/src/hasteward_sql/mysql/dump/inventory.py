@@ -88,17 +88,17 @@ def by_text(definitions: Mapping[str, Definition]) -> Mapping[str, int]:
 
 
 class DumpInventory(LineInventory):
-    """Reads a dump as a stream, and collects a digest for each object in it.
-
-    `user` is the account that restores. Sections of accounts are named ``user@host``.
-
-    `zone_known` is whether the server that restores has the time zone of the source. Events that have ended
-    by `now` may be missing or disabled: a server does that when it creates them.
-    """
+    """Reads a dump as a stream, and collects a digest for each object in it."""
 
     def __init__(
         self, user: str, digests: Digests = by_text, *, zone_known: bool = True, now: datetime | None = None
     ) -> None:
+        """Start an empty inventory. `digests` computes the digests of tables' and views' definitions.
+
+        `user` is the account that restores; it exists already, so it is ignored. `zone_known` is whether the
+        server that restores has the time zone of the source. Events that have ended by `now` may be missing
+        or disabled: a server does that when it creates them.
+        """
         super().__init__()
         self._user = user
         self._digests = digests
@@ -241,6 +241,7 @@ class DumpInventory(LineInventory):
             last_run = _LAST_RUN.search(sql) if kind == "event" else None
             if last_run and last_run["date"] <= self._ended:
                 program.sure = False
+                # A server may disable such an event when it creates it, so the status is not compared.
                 compared = sql[: last_run.start("status")] + sql[last_run.end("status") :]
             program.digest += hash((settings, compared, firing_order))
         # a migration may have run between the dumps of tables and programs
@@ -250,6 +251,7 @@ class DumpInventory(LineInventory):
 
     def _add_views(self, text: bytes) -> None:
         """Add the views of the current schema. An invalid view may be missing after a restore."""
+        # Stray views were created during the backup, and so were dumped among the tables.
         for name, sql in (self._stray.found | view_statements_in(text)).items():
             self._define("VIEW", name, sql)
         for name in invalid_views_in(text):

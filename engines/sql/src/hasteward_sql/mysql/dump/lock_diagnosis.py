@@ -44,6 +44,7 @@ def naming_locks(context: EngineContext, server: Server) -> Iterator[None]:
     try:
         yield
     except (RunFailed, Unproven) as error:
+        # A dump that has stalled ends without its trailer.
         if error.code != "proof.no_trailer" and _TIMED_OUT not in error.message:
             raise
         lock_error = None

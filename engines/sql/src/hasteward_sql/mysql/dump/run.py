@@ -72,6 +72,7 @@ def dump(
         if announce:
             announce(list(source.schemas))
         proof = _write(held, server, sink, source, flag_incomplete, binlog_lock=binlog_lock)
+        # The context differs only if the server's lock was taken. Check that it was held to the end.
         if held is not context:
             held.check_lease()
         return proof
@@ -86,7 +87,11 @@ def _write(
     *,
     binlog_lock: bool,
 ) -> DumpProof:
-    """Write the approved dump to `sink`, warn about its gaps, and return its sections and catalog."""
+    """Write the approved dump to `sink`, warn about its gaps, and return its sections and catalog.
+
+    `flag` is called with the schemas that a restore has left incomplete. `binlog_lock` allows a short pause
+    of writes, to find the binary log position.
+    """
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
     writer = SectionWriter(context, sink, server.algorithm)
@@ -98,6 +103,7 @@ def _write(
     _report_rounded_columns(context, server, [saved.schema for saved in attempts.saved.values()], catalog)
     if server.found.get(LOG_BIN) == "ON":
         text = attempts.record_position(catalog)
+        # Only the reasons that blame a busy server mention this option.
         is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
         context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else StepDone("dump", text))
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))

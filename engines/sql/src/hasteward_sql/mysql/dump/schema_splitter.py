@@ -54,7 +54,11 @@ class SchemaSplitter:
         self._ended = False
 
     def split(self, units: Iterable[Unit]) -> Iterator[tuple[str, Unit]]:
-        """Yield the units to store, each with its schema: the tables, with a header and footer per schema."""
+        """Yield the units to store, each with its schema: the tables, with a header and footer per schema.
+
+        The header is what precedes the first schema. Comments that are no headings go to `remarks`, because
+        they may hold the binary log position. Views are dropped, because they have their own section.
+        """
         for unit in units:
             words, name = heading(unit) or ("", "")
             is_comment = unit.kind is UnitKind.COMMENT
@@ -78,8 +82,9 @@ class SchemaSplitter:
             raise Unproven(f"{what} does not end with {END_MARKER.decode()!r}", code="proof.end_marker")
 
     def _switch_schema(self, name: str) -> Iterator[tuple[str, Unit]]:
-        """Yield the current schema's footer, and then the header for schema `name`, which is "" at the
-        end.
+        """Yield the current schema's footer, and then the header for schema `name` ("" at the dump's end).
+
+        With its own header and footer, each schema's part can be loaded alone.
         """
         if self._schema:
             yield from ((self._schema, unit) for unit in scan([self._footer()]))
@@ -94,6 +99,7 @@ class SchemaSplitter:
         """Return a footer that restores each variable saved in the header, and ends with the end marker."""
         matches = [_SAVED.match(unit.data) for unit in self._header]
         saved = [match.groups() for match in matches if match]
+        # TIME_ZONE and SQL_MODE come first, because readers find the end of the last table by them.
         saved.sort(key=lambda setting: setting[1] not in _FIRST_IN_FOOTER)
         settings = b"".join(b"%b SET %b=@OLD_%b */;\n" % (version, name, name) for version, name in saved)
         return b"%b\n%b\n" % (settings, END_MARKER)

@@ -81,6 +81,7 @@ def write_global_objects(context: EngineContext, server: Server, writer: Section
     The header is written first, so that the repository opens while the server is still being queried.
     """
     writer.text("header", "", _HEADER)
+    # Kill the processes that dead runs have left behind.
     end_orphans(context, server.place)
     accounts = dumped_accounts(context, server)
     for account in accounts:
@@ -188,6 +189,7 @@ class DumpStream:
         """Read a schema's programs and views before the main dump starts, and keep them compressed.
 
         If the dump program cannot skip only the rows of a table, the definitions of such tables are read too.
+        Reading them later would keep the main dump waiting, and the server would abort it.
         """
         self.current = schema.name
         rowless = b""
@@ -210,8 +212,9 @@ class DumpStream:
             self._write_units([unit for _, unit in group])
 
     def _begin_schema(self, name: str) -> None:
-        """Write a schema's CREATE DATABASE and open its tables section. Raise Unproven if it is
-        unexpected.
+        """Write a schema's CREATE DATABASE, and open its tables section.
+
+        Raise Unproven if the dump program was not asked for this schema.
         """
         if name not in self._prefetched:
             raise Unproven(f"the dump has a schema that was not asked for: {name}")
@@ -227,9 +230,7 @@ class DumpStream:
         self._write(b"".join(unit.data for unit in units))
 
     def _end_schema(self) -> None:
-        """Close the current schema's tables section, if any, and write the definitions that were
-        prefetched.
-        """
+        """Finish the current schema, if any: add its tables without rows, its programs and its views."""
         if not self.dumped:
             return
         rowless, programs, views = map(zlib.decompress, self._prefetched.pop(self.current))

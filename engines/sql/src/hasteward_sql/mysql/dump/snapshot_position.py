@@ -90,6 +90,7 @@ class SnapshotSearch:
         """
         context, server = self.context, self.server
         control = self._sessions.enter_context(open_session(context, server, "reading the binary log's end"))
+        # Wait until the session is connected, so that it can answer at once later.
         control.ask("SELECT 1;")
         if not pause:
             return control
@@ -111,17 +112,17 @@ class SnapshotSearch:
         what: str,
         feed: str,
     ) -> StreamProof:
-        """Run the probe and then the dump program once. Raise _UnprovenStartError if a commit came between.
+        """Run the dump program once, and prove the binary log position of its snapshot.
 
-        Nothing is passed to `write` before the position is proven.
+        A probe reads the end of the log just before the program starts, and the session `control` reads it
+        again once the dump has its snapshot. Raise _UnprovenStartError if a commit came between. Nothing is
+        passed to `write` before the position is proven.
         """
         server = self.server
         beginning = bytearray()
 
         def receive(chunk: bytes | memoryview) -> None:
-            """Buffer the output until the dump has its snapshot and the position is proven, then pass it
-            on.
-            """
+            """Hold the output back until the position is proven, and pass it on from then on."""
             if self.end is not None:
                 write(chunk)
                 return
@@ -158,6 +159,8 @@ class SnapshotSearch:
         """Record the snapshot's position, end any pause, and return `beginning` without the probe's output.
 
         Raise _UnprovenStartError if the probe saw a commit under way, or the binary log has grown since.
+        `beginning` is the output so far: the lines of the probe that ran just before the dump program, and
+        then the start of the dump.
         """
         after = LogEnd.parse(control.ask(f"{status_sql(self.server)};"))
         status, *committing, dumped = beginning.split(b"\n", 1 + len(_NO_COMMIT))

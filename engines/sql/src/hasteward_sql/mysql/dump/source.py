@@ -73,6 +73,7 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
     all_schemas, crossings = read_all(context, server)
     marks = read_all_marks(context, server, all_schemas)
     _refuse_half_swapped(marks)
+    # A killed restore may have left a table in a live schema under one of these temporary names.
     parked = [parked_name(name) for name in marks if name.startswith(NEW_PREFIX)]
     crossings = [key for key in crossings if key.table not in parked]
     available = [without_parked(schema, parked) for name, schema in all_schemas.items() if not is_ours(name)]

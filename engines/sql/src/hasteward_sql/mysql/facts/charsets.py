@@ -50,7 +50,11 @@ def in_own_charsets(programs: bytes, *, names_parsed: bool) -> bytes:
 
 
 def _recoded(unit: Unit, *, names_parsed: bool) -> bytes:
-    """Return a CREATE statement with the parts that the server printed in UTF-8 in its own character set."""
+    """Return the CREATE statement of a program encoded entirely in the program's own character set.
+
+    The server prints the body in that character set, but the parts that it has parsed in UTF-8, so a load
+    would garble these. With `names_parsed` (MySQL), they include the names of routines and triggers.
+    """
     data = unit.data
     codec = CODECS.get(unit.dialect.charset, "utf-8")
     definer = _DEFINER.match(data)
@@ -66,7 +70,8 @@ def _recoded(unit: Unit, *, names_parsed: bool) -> bytes:
 def _utf8_spans(program: Unit, start: int, *, names_parsed: bool) -> list[tuple[int, int]]:
     """Return the byte ranges of a program that the server has parsed, and therefore prints in UTF-8.
 
-    `start` is the offset of the keyword EVENT, TRIGGER, PROCEDURE or FUNCTION.
+    `start` is the offset of the keyword EVENT, TRIGGER, PROCEDURE or FUNCTION. With `names_parsed` (MySQL),
+    the names of routines and triggers are among these ranges.
     """
     data = program.data
     head = _EVENT.match(data, start)

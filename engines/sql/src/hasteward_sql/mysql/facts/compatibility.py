@@ -89,7 +89,11 @@ _CHANGED_IN = (11, 5)
 
 
 def needs_new_row_end(was: tuple[int, ...], now: tuple[int, ...]) -> bool:
-    """Return whether current system-versioned rows of version `was` would be history in version `now`."""
+    """Return whether a dump of version `was` needs its ROW END values rewritten for version `now`.
+
+    MariaDB 11.5 has moved the ROW END that marks a current system-versioned row from 2038 to 2106. It would
+    take the current rows of an older dump for history.
+    """
     return was < _CHANGED_IN <= now
 
 

@@ -28,8 +28,9 @@ def restored_doubts(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> li
 
 
 def check_doubts(doubts: Sequence[DoubtEntry], options: RestoreOptions) -> list[str]:
-    """Raise Refused if a recovered table may be wrong, unless --force was typed. Return notes for the
-    plan.
+    """Raise Refused if this restore loads a table that a point-in-time recovery may have got wrong.
+
+    If the user has typed --force, return a note for the plan about each such table instead.
     """
     restored = restored_doubts(doubts, options)
     notes = [describe_doubt(doubt) for doubt in restored]
@@ -46,7 +47,11 @@ def check_doubts(doubts: Sequence[DoubtEntry], options: RestoreOptions) -> list[
 
 
 def skipped_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> list[SkippedObject]:
-    """Return the objects that the recovery has skipped, under the names that this restore gives them."""
+    """Return the objects that the recovery has skipped, under the names that this restore gives them.
+
+    These are the indexes, constraints and views that it could not create from its backup. Each comes with the
+    SQL that creates it, in an order in which that can be run.
+    """
     skipped = []
     for doubt in restored_doubts(doubts, options):
         schema, table = doubt["schema"], doubt["table"]

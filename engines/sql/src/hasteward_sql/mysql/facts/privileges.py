@@ -45,7 +45,10 @@ class Privileges:
 
     @property
     def account(self) -> tuple[str, str] | None:
-        """The user and host of the first grant. SHOW GRANTS lists a user's own grants before its roles'."""
+        """The user and host that these grants belong to, or None if no grant names them.
+
+        They are taken from the first grant, because SHOW GRANTS lists a user's own grants before its roles'.
+        """
         match = _GRANTEE.search("\n".join(self.grants))
         return (unquoted(match[1]), unquoted(match[2])) if match else None
 

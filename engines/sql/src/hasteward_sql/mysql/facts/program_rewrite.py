@@ -230,9 +230,7 @@ class Rewrite:
         return any(reference.search(string.decode(statement.codec, "replace")) for string in strings)
 
     def _new_schema_token(self, program: Statement) -> bytes:
-        """Return the quoted name of the new schema in the statement's character set, or raise
-        InvalidInput.
-        """
+        """Return the quoted name of the new schema in the program's character set, or raise InvalidInput."""
         try:
             return identifier(self.new).encode(program.codec)
         except UnicodeEncodeError:
@@ -256,10 +254,12 @@ def _is_schema_qualifier(words: list[bytes], index: int) -> bool:
 
 
 def _set_event_status(event: Statement, *, enabled: bool | None, switch_off: bool) -> bool:
-    """Rewrite the status in a CREATE EVENT, and return whether the event is off but may have been on.
+    """Rewrite the status in a CREATE EVENT, which follows ``ON COMPLETION [NOT] PRESERVE``.
 
-    The status follows ``ON COMPLETION [NOT] PRESERVE``. With `switch_off`, ENABLE becomes DISABLE. DISABLE ON
-    SLAVE, which a replica shows, becomes what `enabled` says, and stays if `enabled` is None.
+    With `switch_off`, ENABLE becomes DISABLE. A replica shows DISABLE ON SLAVE, which hides the real status:
+    that becomes what `enabled` says, and stays if `enabled` is None (unknown).
+
+    Return True if the event is now off but may have run in the source, so that the user can be told.
     """
     positions = event.code()
     words = [event.tokens[position] for position in positions]

@@ -84,6 +84,7 @@ def batches(statements: Iterable[str]) -> Iterator[list[str]]:
     batch: list[str] = []
     size = 0
     for statement in statements:
+        # Count three characters for each byte that the URL percent-encodes.
         length = len(_ESCAPED.sub(b"%00", f"{statement}; ".encode()))
         if batch and size + length > _BATCH_BYTES:
             yield batch

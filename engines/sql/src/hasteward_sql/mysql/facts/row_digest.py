@@ -70,13 +70,15 @@ class Columns:
 
 
 class RowHasher:
-    """Adds the rows of INSERT statements to the row count and the digest of `table`.
-
-    `listed` are the columns that the statements name, if any. Without `history` in the dump, the server gives
-    each row a new period, so the period columns are ignored.
-    """
+    """Adds the rows of INSERT statements to the row count and the digest of a table."""
 
     def __init__(self, table: DumpObject, columns: Columns, listed: Sequence[str], *, history: bool) -> None:
+        """Find the positions of the values that must be ignored or decoded before a row of `table` is hashed.
+
+        `listed` are the columns that the INSERT statements name, if any. Computed columns are ignored,
+        because the dump does not determine them. So are row start and row end of a system-versioned table,
+        unless the dump has its `history`: without that, the server gives each loaded row a new period.
+        """
         self._table = table
         names = listed or columns.names
         left_out = columns.computed if history else columns.computed | columns.period

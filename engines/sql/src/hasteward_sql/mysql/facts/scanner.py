@@ -190,9 +190,7 @@ class Scanner:
         self._in_rows = False
 
     def feed(self, chunk: bytes | memoryview) -> list[Unit]:
-        """Add a chunk, and return the units that are complete now. Raise Unproven for an endless
-        statement.
-        """
+        """Add a chunk, and return the units that are complete now. Raise Unproven if one grows too long."""
         if self._buffer:
             self._buffer += chunk
             if len(self._buffer) < self._rescan_length:
@@ -200,6 +198,7 @@ class Scanner:
         units = self._split(bytes(self._buffer or chunk), last=False)
         if len(self._buffer) > _LONGEST:
             raise Unproven(f"a statement of the dump does not end within {_LONGEST // _MIB} MiB")
+        # Scanning a long unfinished statement with every chunk would be slow, so wait until it has doubled.
         self._rescan_length = min(2 * len(self._buffer), _LONGEST) if len(self._buffer) > _MIB else 0
         return units
 

@@ -99,7 +99,9 @@ def set_statement(
 ) -> str:
     """Return one SET statement for the variables that differ from what `purpose` needs, or "" if none does.
 
-    `have` holds the server's current values. A variable that the server does not have is not set.
+    `have` holds the server's current values. A variable that the server does not have is not set. `galera`
+    adds the setting for a Galera member. `timeouts` adds those that keep a session alive while it waits for a
+    slow repository.
     """
     settings = list(_WANTED)
     if timeouts:

@@ -98,6 +98,7 @@ def redirect_sequences(definition: bytes, *, old: str, new: str) -> bytes:
     new_name = identifier(new).encode()
 
     def redirect(match: re.Match[bytes]) -> bytes:
+        # Strings and quoted names match too, without groups, so that nothing inside them is changed.
         function, schema = match.groups()
         return function + new_name if schema == old_name else match[0]
 

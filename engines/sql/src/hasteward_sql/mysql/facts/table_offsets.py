@@ -143,8 +143,10 @@ class SpanRecorder:
         self._referenced: set[tuple[str, ...]] = set()
 
     def take(self, unit: Unit) -> None:
-        """Advance over the next unit of the dump, and update the offsets of the header or the current
-        table.
+        """Advance over the next unit of the dump, and note where the header and the table's rows lie.
+
+        These offsets (a span) let a restore spread the rows over several sessions. A table gets no span if
+        one of its INSERTs is too long, or comes before the usual settings.
         """
         begin = self._offset
         self._offset += len(unit.data)
@@ -170,7 +172,11 @@ class SpanRecorder:
                 self._is_uncuttable = True
 
     def entry(self) -> SpansEntry:
-        """Return the spans for the schema's entry in the manifest, or {} if the dump cannot be cut."""
+        """Return the spans for the schema's entry in the manifest, or {} if the dump cannot be cut.
+
+        A span has the offsets at which a restore can cut a large table's rows out of the dump, to load them
+        in parallel, and the number of indexes that it can build afterwards.
+        """
         if self._is_uncuttable or not self._large_tables:
             return {}
         spans = []
@@ -254,6 +260,7 @@ class SectionCutter:
         """
         block = bytearray()
         for part in self.until(offset):
+            # The two bytes of ROWS_END may be split between two parts.
             searched = max(0, len(block) - 1)
             block += part
             end = block.rfind(ROWS_END, searched)

@@ -122,6 +122,7 @@ def recover(
     if restore:
         force = restore.force
     else:
+        # A recovery whose result is neither restored nor compared only warns of an unsafe log format.
         force = options.force or not options.saves
     doubts = _check_format(logs, force=force)
     base, route = choose_base(logs, options)
@@ -224,7 +225,10 @@ def _scratch_bytes(base: RestoreSource, route: ReplayRoute) -> int:
 
 
 def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scratch: Server) -> None:
-    """Copy the events of the route to the scratch folder, if there is any transaction to replay."""
+    """Copy the log events to replay onto the backup `base` into the scratch server's folder, if any.
+
+    They are not streamed, because the live server disconnects a reader that waits for a long statement.
+    """
     if route.gtid:
         with closing(events_after(logs, base)) as events:
             store_events(logs.context, scratch, events, route)
@@ -256,6 +260,7 @@ def _run_recovery(
             started = min(started, int(options.target.time.timestamp()))
         is_verification = not options.saves and not options.keep
         skipped = load_base(scratch, base, started, may_skip=not is_verification)
+        # The loaded backup may put more tables in doubt, through its foreign keys and skipped objects.
         revised = revised_route(logs, base, options, route, scratch=scratch.server, skipped=skipped)
         if revised is not route:
             route = replace(revised, doubts=route.doubts)

@@ -42,7 +42,9 @@ class _ChangeKey(NamedTuple):
 def changes(context: EngineContext, server: Server, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
     """Return the destructive DDL, and the updates and deletes of at least `rows` rows, logged after `since`.
 
-    An UPDATE or DELETE that is logged as a statement has no row count. It is listed if its form is rare.
+    An UPDATE or DELETE that is logged as a statement has no row count. It is listed only if its form (its
+    text without values) is rare, because a frequent form is application traffic. If `rows` is 1, all are
+    listed.
     """
     logs = find_logs(context, server)
     start = int(since.timestamp())
@@ -90,7 +92,9 @@ def _logged_changes(
 ) -> Iterator[tuple[int, LoggedChange]]:
     """Yield each destructive change that was committed from the time `start` on, with its statement's form.
 
-    Rows are added up by transaction and table; a count of None means that the log does not tell.
+    Rows are added up by transaction and table; a count of None means that the log does not tell. The form is
+    a hash of the statement without its values, by which the caller recognises routine traffic. `now` is the
+    server's time.
     """
     cursor = LogCursor(now)
     table_maps = {}
@@ -119,7 +123,11 @@ def _logged_changes(
 def _transaction_changes(
     cursor: LogCursor, counts: dict[_ChangeKey, int | None], min_rows: int
 ) -> Iterator[tuple[int, LoggedChange]]:
-    """Yield the changes of the transaction that has just ended, except small ones and hasteward's own."""
+    """Yield the changes of the transaction that has just ended, except small ones and hasteward's own.
+
+    `counts` has the rows of each change, or None if the log does not tell. Each change comes with its form,
+    the hash by which the caller recognises routine statements.
+    """
     for key, rows in counts.items():
         if is_ours(key.schema) or key.table.startswith("hasteward_"):
             continue

@@ -25,6 +25,7 @@ def dump_time(logs: BinaryLogs, manifest: Manifest) -> ServerTime:
     catalog = catalog_of(manifest)
     if "server_time" in catalog:
         return catalog["server_time"]
+    # The seconds that the server's clock is ahead of ours. A small difference is only a query's delay.
     ahead = logs.ahead if abs(logs.ahead) > _SAME_CLOCK else 0
     return {
         "started": int(datetime.fromisoformat(manifest.started).timestamp()) + ahead,
@@ -84,7 +85,8 @@ class _BaseSearch:
     def accepts(self, source: RestoreSource) -> bool:
         """Return whether the binary logs lead from this backup to the target, and record the reason if not.
 
-        Also report to core whether the backup lies before or after the target.
+        Also tell core on which side of the target the backup lies (`flag_earlier`, `flag_later`), so that a
+        refusal can suggest the right backup. Core knows only the time by the client's clock.
         """
         manifest, target = source.manifest, self.options.target
         unfit = _why_unfit(manifest, target)
@@ -106,8 +108,9 @@ class _BaseSearch:
     def _is_after(self, manifest: Manifest, moment: float, *, is_in_logs: bool) -> bool:
         """Return whether the backup may contain changes made after `moment`.
 
-        If the manifest lacks the server's time but its position `is_in_logs`, the times of the events before
-        that position decide.
+        The time at which the dump ended decides. But if the manifest lacks the server's time, that is only an
+        estimate. If the logs still have the dump's position (`is_in_logs`), the times of the events before
+        that position then decide instead.
         """
         catalog = catalog_of(manifest)
         if "server_time" in catalog or not is_in_logs:
@@ -157,6 +160,7 @@ def _why_not_continued(logs: BinaryLogs, manifest: Manifest, identifiers: dict[s
     position = position_of(catalog_of(manifest))
     file, offset = position["file"], int(position["offset"])
     ((server_id, hostname),) = logs.server.table(logs.context, "SELECT @@server_id, @@hostname")
+    # Without UUIDs to compare, a GTID will do, because `has_position` checks it below.
     is_same_server = bool(position["gtid"]) or hostname == position["hostname"]
     if comparable := identifiers.keys() & manifest.identity.keys():
         is_same_server = all(identifiers[kind] == manifest.identity[kind] for kind in comparable)

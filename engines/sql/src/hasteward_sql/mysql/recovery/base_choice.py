@@ -68,10 +68,11 @@ def choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSour
 
 
 def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
-    """Return whether the older `base` starts with all the doubtful tables of `best`, and so is no better.
+    """Return whether the older backup `base` cannot beat `best`, because it starts with the same doubts.
 
     This avoids reading days of logs for a table that is written during every backup.
     """
+    # An older backup may avoid these other flaws of `best`, so it is worth assessing.
     if best.flaws.lacks_kept_data or best.flaws.has_migration:
         return False
     if best.flaws.lacks_rows and not lacks_rows(catalog_of(base.manifest)):
@@ -111,12 +112,14 @@ def revised_route(
     scratch: Server,
     skipped: Sequence[SkippedObject],
 ) -> ReplayRoute:
-    """Return the route with the doubts that show once the base is in `scratch`; `route` if there can be none.
+    """Plan the replay again with what the loaded backup shows, which may put more tables in doubt.
 
-    The foreign keys are read there, because the accident may have dropped those of the live server.
+    That is the objects that its load has `skipped`, and its foreign keys. The keys are read from `scratch`,
+    because the accident may have dropped those of the live server. Return `route` itself if neither matters.
     """
 
     def route_with(relatives: Mapping[ObjectName, TableDoubt]) -> ReplayRoute:
+        """Read the logs again, with `relatives` (tables linked to missing rows) in doubt from the start."""
         start = read_start(logs, base, with_programs=True)
         read_cascades(logs.context, scratch, start.tracker)
         doubt_owners(start.tracker, skipped)
@@ -148,7 +151,8 @@ def selected_doubts(
 ) -> list[DoubtEntry]:
     """Return the requested tables whose rows may be wrong after the replay.
 
-    `only_of_base` keeps only the doubts that the backup causes, which another backup may avoid.
+    `only_of_base` keeps only the doubts that the backup causes, which another backup may avoid. If neither a
+    restore nor a comparison follows, all tables count as requested.
     """
     doubts = route.tables_in_doubt(only_of_base=only_of_base)
     if options.restore is None:

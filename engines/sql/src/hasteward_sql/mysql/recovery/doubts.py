@@ -46,8 +46,10 @@ class TableDoubt:
     outlasts_rows: bool = False
 
     def joined(self, later: TableDoubt) -> TableDoubt:
-        """Merge a later doubt about the table into this one, keeping the first reason and all missing
-        keys.
+        """Merge a later doubt about the same table into this one.
+
+        The later reason is added only if it names further missing keys (`lacking`). Empty `columns` mean that
+        any column may differ, so the result has none unless both doubts name theirs.
         """
         also_lacking = [entry for entry in later.lacking if entry not in self.lacking]
         are_columns_known = self.columns and later.columns
@@ -106,7 +108,10 @@ class DoubtTracker:
         self.ever_doubted.add(table)
 
     def take_rows(self, schema: str, table: str) -> None:
-        """Record a write in row format: the table is in use and no longer known to be empty."""
+        """Record a write in row format: the table is in use and no longer known to be empty.
+
+        Logged rows carry their values, so they put no table in doubt.
+        """
         name = self.name(schema, table)
         self._empty.discard(name)
         self._mark_used([name])
@@ -118,6 +123,7 @@ class DoubtTracker:
         """
         if text in {b"BEGIN", b"COMMIT"}:
             return
+        # Such a write is not parsed, to save time. It may have filled any table.
         if is_write(text) and not self._may_matter(text):
             self.has_statements = True
             self._empty.clear()
@@ -137,7 +143,11 @@ class DoubtTracker:
             self._rename(old, new)
 
     def take_failure(self, selected: bytes, text: bytes, reason: str) -> bool:
-        """Put in doubt the tables of a write that failed halfway. Return False if they cannot be told."""
+        """Put in doubt the tables of a logged write that failed halfway, which the replay leaves out.
+
+        `selected` is the statement's default schema. Return False if it is no write, or its tables are
+        unknown.
+        """
         change = self.read(selected, text)
         if change.verb != "WRITE" or not change.access.writes:
             return False
@@ -146,7 +156,11 @@ class DoubtTracker:
         return True
 
     def read(self, selected: bytes, text: bytes) -> TableChange:
-        """Parse a statement, and learn the program that it may define."""
+        """Return what a statement does to tables, without changing a doubt. `selected` is its default schema.
+
+        If it defines a trigger, view or routine, record which tables that uses. If it writes rows, set
+        `has_statements`.
+        """
         schema = self.name(selected.decode(errors="replace"), "").schema
         statement = normalised(text, lower_case=self.lower_case)
         change = read_change(schema, statement)
@@ -162,10 +176,14 @@ class DoubtTracker:
         return bool(self.doubts) or self.programs.has_volatile or may_be_loss or may_be_volatile(write)
 
     def _track_write(self, change: TableChange, transaction: str) -> None:
-        """Put the written tables in doubt if the statement is not deterministic or reads a table in doubt."""
+        """Put the written tables in doubt if the statement is not deterministic or reads a table in doubt.
+
+        A replay computes the statement's values again, and may then get other values.
+        """
         access = self.programs.reach(change.access)
         self._empty.clear()
         self._mark_used(access.written)
+        # UPDATE IGNORE and DELETE IGNORE skip rows that have children, so a missing child changes them.
         if access.spares_parents:
             self.spared |= access.written
         if access.volatile:
@@ -225,6 +243,7 @@ class DoubtTracker:
             if change.is_repeatable:  # the table may have existed
                 return
         elif change.verb == "TRUNCATE":
+            # It may have hit a temporary table of the same name. And it does not cure a doubt about a key.
             tables -= self._temporary
             tables -= {table for table, doubt in self.doubts.items() if doubt.outlasts_rows}
         elif change.verb == "DROP SCHEMA":
@@ -276,7 +295,11 @@ class DoubtTracker:
             self.doubts = {name: doubt for name, doubt in self.doubts.items() if name != table}
 
     def _mark_used(self, tables: Iterable[ObjectName]) -> None:
-        """Record that the log names these tables after a restart, which matters for MEMORY tables."""
+        """Record that the log names these tables after the server's last restart, if there was one.
+
+        A restart empties MEMORY tables, but logs that only at their next use. So the recovery itself must
+        empty the MEMORY tables that are not recorded here.
+        """
         if self.used_since_restart is not None:
             self.used_since_restart.update(tables)
 
@@ -288,6 +311,7 @@ def without_drop(statement: bytes, key: LackingEntry) -> bytes:
     """
     for drop in _DROP.finditer(statement):
         if _drops(drop, key):
+            # DROP INDEX ... ON table is a whole statement, and not a clause.
             if drop["on_table"]:
                 return b"COMMIT"  # DDL ends its transaction, and MySQL insists on that
             return statement[: drop.start()] + _IDLE_CLAUSE + statement[drop.end() :]

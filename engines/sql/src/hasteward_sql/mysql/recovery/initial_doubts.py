@@ -78,6 +78,7 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
     if "conditional_binlog" not in catalog:
         return ReplayStart(tracker)
 
+    # A copy, because reading statements changes a tracker, and these events are read again for the route.
     reader = copy.deepcopy(tracker)
     overlap = _read_overlap(_events_during(logs, catalog["conditional_binlog"]), reader)
     written = overlap.written & engines.keys()
@@ -111,7 +112,10 @@ def _read_programs(base: RestoreSource, tracker: DoubtTracker) -> None:
 
 
 def read_cascades(context: EngineContext, server: Server, tracker: DoubtTracker) -> None:
-    """Add the cascades of the server's foreign keys to the tracker."""
+    """Tell the tracker which child tables an UPDATE or DELETE also writes, through the server's foreign keys.
+
+    The binary log does not record these cascades.
+    """
     query = _FOREIGN_KEYS.format(", ".join(map(as_hex, _KEY_COLUMNS)))
     for on_update, on_delete, *encoded in server.table(context, query):
         names = [bytes.fromhex(name).decode() for name in encoded]
@@ -141,7 +145,10 @@ def _events_during(logs: BinaryLogs, conditional: ConditionalPosition) -> Iterat
 
 
 def _read_overlap(events: Iterable[LogEvent], tracker: DoubtTracker) -> _Overlap:
-    """Collect the tables that these events write, and those changed by DDL that cannot run twice."""
+    """Collect the tables that were written, or changed by DDL that cannot run twice, while a dump ran.
+
+    `events` are the log of that time. The dump may already have their effects, and a replay repeats them.
+    """
     overlap = _Overlap()
     mapped = {}
     for event in events:

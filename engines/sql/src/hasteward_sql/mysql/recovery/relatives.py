@@ -17,7 +17,10 @@ from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 def doubted_relatives(
     tracker: DoubtTracker, base_references: Iterable[tuple[ObjectName, ObjectName]]
 ) -> dict[ObjectName, TableDoubt]:
-    """Return a doubt for each table that a missing parent or child may change.
+    """Return a doubt for each table that foreign keys link to a table that may lack rows.
+
+    The log has no cascades, so a missing parent row can change all linked tables. A missing child row matters
+    only if an UPDATE IGNORE or DELETE IGNORE had skipped its parent (`tracker.spared`).
 
     `tracker` has followed the log. `base_references` are child and parent of the backup's foreign keys.
     """

@@ -154,6 +154,7 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
     tail = bytearray()
 
     def watch(data: bytes | memoryview) -> None:
+        """Keep the end of the script's output, and report its position in the log file as progress."""
         tail[:] = (tail + data)[-200:]
         if done := re.search(rb"pos:\s+(\d+)\n\Z", tail):
             context.reporter.emit(Progress("replay", int(done[1]), about=route.length))
@@ -161,6 +162,7 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
     client = scratch.words(
         scratch.client, [*scratch.asking(), "--batch", "-N", "--skip-reconnect"], password_file=""
     )
+    # This SQL follows the events, and prints "reached GTID" as proof that all of them were applied.
     last = "SELECT @reached;"
     if scratch.flavour is Flavour.MARIADB:
         last = _LAST.format(account(scratch.user, "localhost"))
@@ -173,7 +175,7 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
         raise Untried(f"the replay broke off ({error.code})", hint="run the same command again") from None
     if not tail.endswith(f"reached {route.gtid}\n".encode()):
         raise _failure(stderr, route, log_program(scratch))
-    # prepared at that moment, and so not committed
+    # XA transactions that were only prepared at the target had not been committed.
     for xid in _prepared_xids(context, scratch):
         scratch.run(context, f"XA ROLLBACK {xid}", what="rolling back a prepared transaction")
 
@@ -183,6 +185,7 @@ def _prepared_xids(context: EngineContext, scratch: Server) -> list[str]:
     if scratch.flavour is Flavour.MARIADB:
         return [row[3] for row in scratch.table(context, "XA RECOVER FORMAT='SQL'")]
     xids = []
+    # MySQL prints both parts of an id as one hexadecimal string, with the first part's length in bytes.
     for format_id, global_length, _, data in scratch.table(context, "XA RECOVER CONVERT XID"):
         digits, cut = data.removeprefix("0x"), 2 * int(global_length)
         xids.append(f"X'{digits[:cut]}', X'{digits[cut:]}', {format_id}")

@@ -69,7 +69,11 @@ class LogCursor:
     exact: bool = False
 
     def take(self, event: LogEvent) -> bool:
-        """Advance past `event`, updating the current GTID and time. Return whether it ends a transaction."""
+        """Advance past `event`, updating the current GTID and time. Return whether it ends a transaction.
+
+        `own` becomes the latest time seen in this transaction, and `time` the latest in any. A time in the
+        future, as from SET TIMESTAMP, is ignored.
+        """
         kind, time = event.kind, float(event.time)
         ends = kind in {XID, XA_PREPARE}
         if kind == GTID:
@@ -80,9 +84,11 @@ class LogCursor:
         elif kind in STATEMENTS:
             time += event.seconds
             ends = self.single or event.statement()[2] in {b"COMMIT", b"ROLLBACK"}
+            # Only a closing COMMIT or ROLLBACK leaves row events as the transaction's last change.
             self.by_rows &= ends and not self.single
         elif kind in ROWS:
             self.by_rows = True
+        # MySQL logs the exact time of the commit.
         if event.transaction:
             time = event.transaction.committed
             self.by_rows = False
@@ -94,7 +100,10 @@ class LogCursor:
         return ends
 
     def is_after(self, time: float, limit: float) -> bool:
-        """Return whether a commit with this logged time may be later than `limit`."""
+        """Return whether a commit with this logged time may be later than `limit`.
+
+        Unless the log's times are `exact`, they are whole seconds, so the second of `limit` counts as later.
+        """
         return time > limit if self.exact else time >= int(limit)
 
 
@@ -119,7 +128,10 @@ class ReplayRoute:
     tables: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
 
     def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
-        """Return the user's tables that may be wrong after the replay; `only_of_base`: due to the backup."""
+        """Return the user's tables that may be wrong after the replay.
+
+        `only_of_base` keeps only the doubts that the backup causes, which another backup may avoid.
+        """
         entries = []
         for table, doubt in sorted(self.tables.items()):
             if is_ours(table.schema) or self.tracker.is_temporary(table):
@@ -144,7 +156,8 @@ def find_route(
     """Read `events` up to the last commit before `target`, and return that part as the route to replay.
 
     `schemas` are those of the backup. Unless the log's times are `exact`, the whole second of the target is
-    left out. Raise Refused if the events do not lead to the target.
+    left out. Raise Refused if the events do not lead to the target. `now` is the server's time, and `tracker`
+    collects the tables that the replay may get wrong.
     """
     route = ReplayRoute(set(schemas), tracker=tracker, tables=tracker.doubts)
     cursor = LogCursor(now, exact=exact)
@@ -159,7 +172,7 @@ def find_route(
                 tracker.used_since_restart = set()
             ends = cursor.take(event)
             previous = event
-            # a new file first has to show that none is missing
+            # Never stop in the opening events of a file: they must first prove that no file is missing.
             may_stop = cursor.open or ends or event.kind in {ROTATE, STOP}
             is_accident = bool(target.before) and cursor.gtid == target.before
             if is_accident or (may_stop and cursor.is_after(cursor.time, limit)):
@@ -216,8 +229,9 @@ def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor
 
 
 def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
-    """Update the route's schemas and doubtful tables for one event. Raise Refused if it cannot be
-    replayed.
+    """Update the route's schemas and doubtful tables for one event.
+
+    Raise Refused if the event shows a change that cannot be replayed.
     """
     if event.kind == INCIDENT:
         raise incomplete_logs_error(f"the server notes in {event.file} that it could not log a change")
@@ -231,7 +245,9 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None
     if error and (event.kind == LOAD or not route.tracker.take_failure(selected, text, reason)):
         raise incomplete_logs_error(f"{reason}, as in a non-transactional table")
     route.tracker.take_statement(selected, text, cursor.gtid)
+    # Note the use of schemas that a restore had kept. No dump has them, so an older backup may be needed.
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
+    # DDL is logged as a single statement without a commit.
     if cursor.single:
         _track_schemas(text, route.schemas)
 

@@ -71,7 +71,10 @@ _OFFSETS = (
 
 
 def programs_on_path(context: EngineContext, live: Server) -> str:
-    """Return the folder of the ``mysqld`` on the PATH, or "" unless that has the live server's version."""
+    """Return the folder of the ``mysqld`` on the PATH, from which a scratch server can be started.
+
+    Return "" unless the live server is MySQL, and that program has the same version.
+    """
     answer = capture(context, live.place, ["sh", "-c", "command -v mysqld && mysqld --no-defaults --version"])
     program, _, version = answer.stdout.decode(errors="replace").partition("\n")
     is_same = live.flavour is Flavour.MYSQL and f" {live.version.partition('-')[0]}" in version
@@ -100,6 +103,7 @@ def start_scratch_like(
     files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
     live_settings = (read_global_variables(context, live, *_UNLOGGED) | _LENIENT[live.flavour]).items()
     options = replace(options, settings=(*live_settings, *options.settings, ("secure_file_priv", files)))
+    # Prints 1 if a server has no time zone tables, and 0 if it has them.
     lacks_zones_sql = "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL"
     live_lacks_zones = live.lines(context, lacks_zones_sql)
     scratch = start(context, cluster, manifest, options, location, time_zones=live_lacks_zones == ["0"])
@@ -141,13 +145,15 @@ def load_base(
     """Load the backup into the scratch server, and return the objects that could not be created.
 
     The session's clock is set back to `then`, the time of the dump. Otherwise the server would drop the
-    scheduled events that have ended since.
+    scheduled events that have ended since. Without `may_skip`, an object that cannot be created fails the
+    load.
     """
     context = scratch.context
     context.reporter.emit(PhaseStarted("restore", f"loading {base.snapshot_id[:8]} into the scratch server"))
     backdated = replace(scratch, server=replace(scratch.server, timestamp=then))
     outcome = backdated.restore(base, may_skip=may_skip)
-    # Empty, in the place of what restores had kept: a discard then replays, and an undo fails.
+    # No dump has the schemas that restores had kept. With empty schemas in their place, a logged discard
+    # replays, and a logged undo fails.
     for name in catalog_of(base.manifest)["excluded"]:
         scratch.server.run(context, f"CREATE DATABASE {identifier(name)}", create_marker_sql(name), what=name)
     return outcome.skipped
@@ -168,7 +174,7 @@ def check_no_restore_in_progress(scratch: MysqlScratch, selection: Selection) ->
 
 @dataclass(frozen=True, slots=True)
 class RecoveredMariadb:
-    """Implements `hasteward.RecoveredServer`."""
+    """The scratch server after the replay, for MariaDB or MySQL. Implements `hasteward.RecoveredServer`."""
 
     scratch: MysqlScratch
     location: ScratchLocation

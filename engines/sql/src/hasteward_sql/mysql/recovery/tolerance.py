@@ -65,8 +65,9 @@ class ReplayTolerance:
     def _rows(self, event: LogEvent) -> list[LogEvent]:
         """Make a row event a statement of its own, replayed in IDEMPOTENT mode if its table is in doubt.
 
-        The server applies the flags of a statement's first rows to all its rows. So a trigger's insert into a
-        table in doubt would switch off the cascades of the table that has fired it.
+        That mode overlooks duplicate and missing rows. Inserts into such a table also skip foreign key
+        checks. The server applies the flags of a statement's first rows to all its rows, so without the
+        split, a trigger's insert would also switch off the cascades of the table that has fired it.
         """
         table_map = self._maps.get(event.body[:TABLE_ID_SIZE])
         if table_map is None:  # it only marks the end of a statement

@@ -95,7 +95,7 @@ def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -
                 text = f"cannot tell whether {name} was written to: {error.message}"
                 context.reporter.emit(Warned("discard.unchecked", text))
     if used:
-        # a skip must not hide a refusal, which no --force overrides
+        # The caller skips these schemas and suggests --force. So first raise what no --force overrides.
         check_unneeded(context, server, survey, chosen)
     return used
 

@@ -76,6 +76,7 @@ def restore(
     With `group`, all members must have the loaded data before the swap. `replicas` are the servers that must
     follow the restore, as far as the caller can reach them.
     """
+    # Correct the catalog if a migration ran during the backup, and convert between MySQL and MariaDB.
     source, differences = reconciled(source, options.databases)
     move = prepare_move(context, server, source, options)
     source = move.source
@@ -158,7 +159,11 @@ class _Restore:
         return self._complete(loading)
 
     def _load_with_placeholders(self, group: Group | None) -> LoadState:
-        """Load the snapshot while the live schemas have placeholders for sequences that defaults refer to."""
+        """Load the snapshot while the live schemas have placeholders for the sequences that they lack.
+
+        Column defaults name the sequences of the live schema, so these must exist while the tables are
+        loaded. All members of the replication `group`, if there is one, must receive the data.
+        """
         with contextlib.ExitStack() as stack:
             for item in self.target.items:
                 if not item.names.fresh:
@@ -209,11 +214,13 @@ class _Restore:
 
         Raise instead if a schema that was missing or empty in the plan has been filled meanwhile.
         """
+        # These missing or empty schemas are loaded under a temporary name, so others can still fill them.
         waiting = [names.live for names in self._fresh if not names.in_place]
         schemas = read_schemas(self.context, self.server, *waiting) if waiting else self.target.survey.schemas
         check_empty(schemas, waiting)
         run = self.context.run
         beside = [names.live for names in self._replacing]
+        # An undo finds the filled schemas by these entries, so --no-keep-old leaves them out.
         new = [names.live for names in self._fresh if self.options.keep_old]
         self.recorder.swapped(
             [filled_schema(name, run.id, run.job, made=name not in schemas, beside=beside) for name in new]
@@ -223,6 +230,7 @@ class _Restore:
         """Load the snapshot, raise its counters, and check that all members of `group` have the data."""
         context, server = self.context, self.server
         target = self.target
+        # Loading a schema under its own name already changes live data.
         if any(names.in_place for names in self._fresh):
             self._record_change()
         make_tablespaces(context, server, target.tablespaces)
@@ -258,11 +266,13 @@ class _Restore:
         """Move the single loaded table into the live schema, and return its name as ``schema.table``."""
         (item,) = self.target.items
         names = item.names
+        # With None, no marker table is kept, and the move cannot be undone.
         rows = self._marker_rows if self.options.keep_old else None
         loaded, name = self._table_names()
         self._record_change()
         add_table(self.context, self.server, names, loaded, name, rows=rows, belongings=item.belongings)
         if item.belongings:
+            # Warn about the foreign keys of other tables that referred to this table.
             table = (item.name, item.table)
             keys = item.belongings.incoming
             warn_of_incoming(self.context, self.server, self.source.manifest, table, keys)
@@ -270,9 +280,7 @@ class _Restore:
         return f"{names.live}.{name}"
 
     def _replace_rows(self, loading: LoadState) -> RestoreOutcome:
-        """Replace the rows of a live table with the loaded rows, and keep or drop the copy of its old
-        rows.
-        """
+        """Replace a live table's rows with the loaded rows, and keep or drop the copy of its old rows."""
         context, server = self.context, self.server
         (item,) = self.target.items
         names = item.names
@@ -298,6 +306,7 @@ class _Restore:
         definitions = loading.definitions
         fresh = [names.live for names in self._fresh]
         swapped: list[str] = []
+        # By schema, the views that refer to something that is not live yet. `finish_swaps` creates them.
         pending_views: dict[str, bytes] = {}
         waiting = {names.live: names.new for names in self._fresh if not names.in_place}
         triggered = {name: triggered_tables(server, definitions[name]["programs"]) for name in waiting}
@@ -328,10 +337,11 @@ class _Restore:
             raise self._failure(error, swapped) from error
 
     def _remove_barriers(self, published: Mapping[str, set[str]]) -> None:
-        """Remove the write barriers from the restored schemas, now that their tables have their triggers.
+        """Let writes into the restored schemas, now that their tables have their triggers.
 
-        Barriers come from the load, from `publish` (`published` has its tables, by schema), or from the dump
-        itself, if the schema was backed up during an unfinished restore.
+        Until then, barriers (checks and triggers that reject writes) protect the tables. They come from the
+        load, from `publish` (`published` has its tables, by schema), or from the dump itself, if the schema
+        was backed up during an unfinished restore.
         """
         for item in self.target.items:
             dumped_with_barriers = item.entry.get("incomplete") and not self.server.scratch
@@ -393,6 +403,8 @@ class _Restore:
             return
         context, server = self.context, self.server
         survey = read_survey(context, server)
+        # For each schema that this run has left incomplete: whether the run has created it. Such a schema is
+        # removed once it is empty (`vacate`).
         made = {
             kept.live: kept.made for kept in incomplete_schemas(survey.marks) if kept.run == context.run.id
         }

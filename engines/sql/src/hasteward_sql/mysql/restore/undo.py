@@ -135,7 +135,11 @@ def _require_unchanged(chosen: Iterable[KeptSchema], *, planned: Survey, current
 def _swaps_to_undo(
     context: EngineContext, server: Server, survey: Survey, run: str
 ) -> dict[KeptSchema, SwapNames]:
-    """Return everything that `run` has kept, each with the schema names of the swap that puts it back."""
+    """Return everything that `run` has kept, each with the schema names of the swap that puts it back.
+
+    The kept tables become live again, and a new kept schema (`old`) receives the tables that are live now. A
+    live schema that the run had created (`made`) is dropped once it is empty.
+    """
     kept_by_run = [kept for kept in survey.kept if kept.run == run]
     taken = set(survey.schemas)
     swaps = {}
@@ -149,6 +153,7 @@ def _swaps_to_undo(
 def _check_order(survey: Survey, chosen: Iterable[KeptSchema]) -> None:
     """Raise Refused if a later restore has replaced one of these schemas again. That must be undone first."""
     for kept in chosen:
+        # The restores that have replaced this whole schema, and have kept its earlier content.
         replacing = {
             other.run
             for other in survey.kept
@@ -180,6 +185,7 @@ def _check_complete(survey: Survey, chosen: Collection[KeptSchema], *, named: bo
     still_kept = {kept.live for kept in chosen}
     gone: set[str] = set()
     for kept in chosen:
+        # `beside` lists all schemas that the run has replaced.
         gone.update(live for live in kept.beside if live not in still_kept)
         gone.update(f"{kept.live}.{table}" for table in _removed_tables(survey, kept))
     if not gone:
@@ -202,7 +208,8 @@ def _check_server(
     for name in sources:
         incoming += [survey.marks[name].get(part, b"") for part in ("programs", "views")]
     work_schemas = sources + [names.old for names in chosen.values()]
-    # Forced, because the kept schemas record the definers as they are: an undo by a superuser restores them.
+    # Definers that this user cannot set do not stop an undo (force). The kept schemas record the real
+    # definers, so a later undo by a superuser restores them.
     notes = check_swap(context, server, replaced, ours=work_schemas, incoming=incoming, force=True)
     check_ignored(server, (schema for schema in replaced if schema.triggers))
     check_functions(context, server, replaced)
@@ -218,7 +225,10 @@ def _check_server(
 
 
 def _disabled_event_notes(survey: Survey, kept: KeptSchema) -> list[str]:
-    """Return a note for each kept event that comes back disabled, because its real status is not known."""
+    """Return a note for each kept event that comes back disabled, because its real status is not known.
+
+    Such an event was saved as DISABLE ON SLAVE. A `Rewrite` without changes only lists these events.
+    """
     programs = survey.marks.get(kept.name, {}).get("programs", b"")
     return [
         f"stays off, because nothing tells whether it ran: {how_to_enable(kept.live, name, definer)}"
@@ -251,7 +261,11 @@ def _plan(
 
 
 def _describe_step(kept: KeptSchema, old: str) -> str:
-    """Describe for the plan how `kept` is undone. `old` is the schema that receives what is live now."""
+    """Describe for the plan how `kept` is undone. `old` is the schema that receives what is live now.
+
+    `kept.made` means that the run had created the table or schema. An empty `kept.name` means that the run
+    had filled a missing or empty schema, so nothing comes back.
+    """
     if kept.table:
         source, target = (kept.live, old) if kept.made else (kept.name, kept.live)
         return f"move table {kept.table} from {source} to {target}"
@@ -296,6 +310,7 @@ def _put_back(
         message = _describe_result(survey, kept)
         undone.append(message)
         context.reporter.emit(StepDone("undo", message))
+    # Only moving a removed table back displaces nothing, and so keeps nothing.
     newly_kept = (
         names.old for kept, names in chosen.items() if kept.made or kept.only_rows or not kept.table
     )
@@ -319,8 +334,9 @@ def _put_table_back(
     *,
     announce: Callable[[], None],
 ) -> None:
-    """Undo the restore of one table: put its old rows back, or reverse its move. `announce` records the
-    undo.
+    """Undo the restore of one table: put its old rows back, or move the table back to where it was.
+
+    `announce` writes this undo to the server's record of runs.
     """
     if kept.only_rows:
         table = (kept.live, kept.table)

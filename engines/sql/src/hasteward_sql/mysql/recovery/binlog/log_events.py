@@ -97,6 +97,7 @@ class LogEvent(NamedTuple):
         """The id of the transaction that this GTID event opens."""
         if self.transaction:
             return self.transaction.id
+        # MariaDB has the server's id in the header, and the sequence number and domain in the body.
         server, number, domain = struct.unpack_from("<5xI10xQI", self.data)
         return f"{domain}-{server}-{number}"
 
@@ -142,8 +143,9 @@ class LogEvent(NamedTuple):
 
     @property
     def invoker(self) -> tuple[str, str] | None:
-        """The user and host that ran this statement; None unless logged because it affects the result."""
+        """The user and host that ran this statement, or None: they are logged only where they matter."""
         match = re.match(_INVOKER, self.body[_STATEMENT.size :])
+        # Each name begins with a byte of length.
         return (match[1][1:].decode(), match[2][1:].decode()) if match else None
 
 
@@ -157,6 +159,7 @@ def packed_number(data: bytes, at: int) -> tuple[int, int]:
 
 def inflated(data: bytes) -> bytes:
     """Decompress what ``log_bin_compress`` wrote: a header byte, the original length, and zlib data."""
+    # The lowest three bits of the header say how many bytes the length takes.
     return zlib.decompress(data[1 + (data[0] & 7) :])
 
 

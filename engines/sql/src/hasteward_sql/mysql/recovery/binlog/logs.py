@@ -91,7 +91,11 @@ class BinaryLogs:
             return next(events).time
 
     def has_position(self, file: str, offset: int, gtids: str) -> bool:
-        """Return whether the file reaches `offset`, with these GTIDs where the server can tell them."""
+        """Return whether a dump's position, `offset` in `file` with these `gtids`, still exists in the log.
+
+        MariaDB can tell the GTIDs at an offset, and they must match. For MySQL only the file's size is
+        checked.
+        """
         if self.server.flavour is Flavour.MYSQL:
             return offset <= self.sizes[file]
         logged = self.server.plain(self.context, f"SELECT BINLOG_GTID_POS({text_literal(file)}, {offset})")
@@ -148,6 +152,7 @@ class BinaryLogs:
                 # the opening events are sent for any offset; newer servers may leave positions out
                 if end or kind not in {FORMAT, ENCRYPTION}:
                     at += length
+                # An event's header has its end position in 32 bits, or 0.
                 is_misplaced = end and end != at % 2**32
                 if is_misplaced or (has_checksums and zlib.crc32(data) != _CRC_RESIDUE):
                     raise incomplete_logs_error(f"{file} is damaged before position {at}")
@@ -269,6 +274,7 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
         raise Untried(f"{server.user} may not read the binary logs", hint=grant_sql(server, missing))
     if is_mysql:
         _require_mysqlbinlog(context, server)
+    # The status row has file, position, binlog_do_db and binlog_ignore_db.
     (now,), (_, _, *filters), *files = server.table(
         context, f"SELECT UNIX_TIMESTAMP(); {status_sql(server)}; SHOW BINARY LOGS"
     )

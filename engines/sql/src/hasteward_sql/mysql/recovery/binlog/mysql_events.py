@@ -70,7 +70,11 @@ def precedes(transaction_id: str, position: BinlogPosition) -> bool:
 
 
 def as_mariadb_events(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
-    """Yield the events of one file, uncompressed and each with its `transaction`."""
+    """Yield the events of a MySQL log file in MariaDB's shape, so that one recovery reads both.
+
+    Compressed transactions are unpacked, and MySQL's three kinds of GTID event become `GTID`. Each event gets
+    the id and the commit time of its `transaction`.
+    """
     opening, transaction = None, None
     for event in _unpacked(events):
         if event.kind in {_PLAIN_GTID, ANONYMOUS_GTID, _TAGGED_GTID}:
@@ -88,7 +92,10 @@ def as_mariadb_events(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
 
 
 def _transaction(opening: LogEvent, *, standalone: bool) -> MysqlTransaction:
-    """Decode the id and commit time from a GTID event. An anonymous transaction is named FILE:OFFSET."""
+    """Decode the id and commit time from a GTID event. An anonymous transaction is named FILE:OFFSET.
+
+    `standalone` means that the transaction is a single statement without a commit, as DDL is.
+    """
     if opening.kind == _TAGGED_GTID:
         name, microseconds = _tagged_gtid(io.BytesIO(opening.body))
     else:
@@ -100,9 +107,10 @@ def _transaction(opening: LogEvent, *, standalone: bool) -> MysqlTransaction:
 
 
 def _tagged_gtid(body: io.BytesIO) -> tuple[str, int]:
-    """Return the GTID and the microseconds of the commit. Each field is its number and then its value."""
+    """Decode the body of a tagged GTID event into ``UUID:tag:number`` and the commit time in microseconds."""
 
     def field(numbers: int = 1) -> list[int]:
+        """Skip the id of the next field, and return its value, which consists of this many integers."""
         _serialized_number(body)
         return [_serialized_number(body) for _ in range(numbers)]
 
@@ -115,7 +123,11 @@ def _tagged_gtid(body: io.BytesIO) -> tuple[str, int]:
 
 
 def _serialized_number(body: io.BytesIO) -> int:
-    """Read a number whose first byte ends with a 1 bit for each further byte."""
+    """Read a variable-length integer of MySQL's serialization format.
+
+    The first byte has one trailing 1 bit for each byte that follows, and then a 0 bit. The other bits are the
+    value. In the longest form, the first byte is all ones, and the other eight are the value.
+    """
     first = body.read(1)
     length = (first[0] ^ (first[0] + 1)).bit_length()
     rest = body.read(length - 1)

@@ -16,9 +16,10 @@ _ATOMIC_COPY = b" START TRANSACTION"
 
 
 def replayable(events: Iterable[LogEvent], release: tuple[int, ...], last_sql: str) -> Iterator[LogEvent]:
-    """Yield the events as anonymous transactions, and then `last_sql`.
+    """Yield the events without their GTIDs, for a scratch server that has none, and then `last_sql`.
 
-    ``--skip-gtids`` would also drop the version. The server then has to guess whether rows have a generated
+    Each GTID event becomes an anonymous one that still names the server version `release`. ``mysqlbinlog
+    --skip-gtids`` would drop the version too. The server then has to guess whether rows have a generated
     primary key, and guesses wrong for a table with a functional index.
     """
     major, minor, patch = release[:3]

@@ -54,8 +54,10 @@ def _width(kind: int, metadata: Iterator[int]) -> int:
         return first if kind in _FLOATS else -first
     second = next(metadata, 0)
     if kind == _DECIMAL:
+        # Precision and scale. On each side of the point, nine digits take four bytes, and two others one.
         return sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second))
     if kind == _BIT or (kind not in _VARCHARS and first in _ENUM_OR_SET):
+        # `second` is the number of whole bytes. A BIT needs one more for its `first` remaining bits.
         return second + (kind == _BIT and first > 0)
     # a CHAR has the high bits of its length, inverted, in the byte of its type
     over_255_bytes = second if kind in _VARCHARS else ~first & 0x30
@@ -113,6 +115,7 @@ def count_rows(event: LogEvent, table_map: bytes) -> int | None:
             at = bitmap_end
             for width in image:
                 if not nulls & 1:
+                    # A width of -N means that N bytes with the value's length come first.
                     at += width if width >= 0 else int.from_bytes(data[at : at - width], "little") - width
                 nulls >>= 1
         rows += 1

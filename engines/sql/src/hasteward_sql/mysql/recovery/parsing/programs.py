@@ -61,6 +61,7 @@ class StoredPrograms:
                 table = object_name(name.schema, firing[2])
                 events = firing[1].decode(errors="replace").upper()
                 self._triggers.setdefault(table, {})[name] = (events, body)
+        # ALTER cannot change the body of a routine.
         elif verb != b"ALTER":
             self._routines[kind, name.lower()] = body
 

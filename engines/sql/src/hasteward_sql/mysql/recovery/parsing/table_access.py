@@ -133,8 +133,10 @@ def find_access(selected: str, outlined: bytes) -> TableAccess:
         elif word == b")":
             clauses = clauses[:-1] or [_Clause()]
         elif (previous, word) == (b"KEY", b"UPDATE"):
+            # ON DUPLICATE KEY UPDATE also updates the table of its INSERT.
             access.writes |= {("UPDATE", table) for table in access.written}
         elif word == b"IGNORE":
+            # With IGNORE, these statements skip the rows that foreign keys refer to.
             access.spares_parents |= "UPDATE" in clause.events or "DELETE" in clause.events
         elif clause.take(previous, word, following):
             table = object_name(selected, token)

@@ -134,7 +134,11 @@ def _table_ddl(selected: str, match: re.Match[bytes]) -> TableChange:
 
 
 def _alter(selected: str, table: ObjectName, text: bytes) -> TableChange:
-    """Parse the clauses of an ALTER TABLE; `text` is what follows the table's name."""
+    """Parse the clauses of an ALTER TABLE; `text` is what follows the table's name.
+
+    The partner of EXCHANGE or CONVERT PARTITION counts as a second table. The statement is repeatable unless
+    a clause would fail, or do more, in a second run, as ADD without IF NOT EXISTS does.
+    """
     clauses = _clauses(text)
     tables, renames, is_repeatable = [table], [], True
     for clause in clauses:

@@ -64,7 +64,8 @@ def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
     The name is "" for columns that are added as a list. A new default of an existing column fills no row.
     """
     statement = keywords(b",".join(clauses))
-    # without a primary key, the rows are numbered in the order in which they happen to be stored
+    # A single mention adds a primary key without dropping one, so the table had none. AUTO_INCREMENT then
+    # numbers the rows in the order in which they happen to be stored.
     is_unordered = len(re.findall(rb"\bPRIMARY\s+KEY\b", statement)) == 1
     additions = filter(None, map(_ADDED.match, clauses))
     new_names = {_column_name(addition) for addition in additions}
@@ -84,6 +85,7 @@ def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
 
 
 def _column_name(clause: re.Match[bytes]) -> str:
+    """Return the column that a clause of ALTER TABLE names, in lower case; "" for a list of columns."""
     return unquoted(clause[1] or b"").lower()
 
 

@@ -49,6 +49,7 @@ class Arrivals:
         """Record that the tables of the schema `waiting` will replace the tables of `live`.
 
         `marks` has the schema's programs and its foreign keys into other schemas, which are not created yet.
+        They show which columns get their numbers from which counters (`feeds`).
         """
         self.replaced.add(live)
         for table in self.schemas[waiting].content:
@@ -98,7 +99,11 @@ class CounterCatalog:
         self._live_names = {location: name for name, location in self._locations.items()}
 
     def counters(self) -> list[NumberCounter]:
-        """Return the counters to check: those that are restored, or whose numbers a restored column holds."""
+        """Return the counters to check: those that are restored, or whose numbers a restored column holds.
+
+        A feed says that a column gets its numbers from a counter or from another column: by a default, a
+        foreign key or a trigger. Each counter comes with the feeds that it must be compared with.
+        """
         limits, default_feeds = self._read_numbered_columns()
         sequences = [
             NumberPlace(name)
@@ -117,7 +122,11 @@ class CounterCatalog:
         return [*self._auto_increments(fed, limits), *self._sequences(fed)]
 
     def _read_numbered_columns(self) -> tuple[dict[NumberPlace, int], list[NumberFeed]]:
-        """Return the maximum of each AUTO_INCREMENT column, and the feeds of defaults that use a sequence."""
+        """Read the columns that get their numbers from a counter.
+
+        Return the largest value that each AUTO_INCREMENT column's type can hold, and a feed (a link from
+        sequence to column) for each default that uses a sequence.
+        """
         limits: dict[NumberPlace, int] = {}
         feeds: list[NumberFeed] = []
         columns = ("COLUMN_NAME", "COLUMN_DEFAULT", "EXTRA", "DATA_TYPE", "COLUMN_TYPE")
@@ -132,20 +141,28 @@ class CounterCatalog:
         return limits, feeds
 
     def _is_affected(self, feed: NumberFeed) -> bool:
-        """Return whether the restore could leave the feed's counter behind the numbers in its column."""
+        """Return whether the restore could leave the feed's counter behind the numbers in its column.
+
+        That can happen if the counter (`origin`) or the column (`holder`) is restored, and the column still
+        exists afterwards.
+        """
         if feed.holder.table not in self._locations:
             return False
         counter_arrives = feed.origin.table in self._arrivals.tables
         holder_arrives = feed.holder.table in self._arrivals.tables
         if feed.copied:
-            # An audit table may hold the ids of many tables, so it counts only if it is of a later moment.
+            # A trigger copies these numbers, as into an audit table, which may hold the ids of many tables.
+            # So the column counts only if it stays live while the counter goes back to the backup.
             return counter_arrives and not holder_arrives
         return counter_arrives or holder_arrives
 
     def _rows(
         self, view: str, columns: Sequence[str], condition: str
     ) -> Iterator[tuple[TableName, list[str]]]:
-        """Yield the rows of a view of information_schema, each with the live name of its table."""
+        """Yield the rows of a view of information_schema, each with its table's name after the restore.
+
+        Rows of tables that will not be live then are skipped. NULL becomes "".
+        """
         server = self._server
         names = ("TABLE_SCHEMA", "TABLE_NAME")
         if view == "TRIGGERS":
@@ -203,13 +220,18 @@ class CounterCatalog:
     def _auto_increments(
         self, fed: Mapping[NumberPlace, Sequence[NumberFeed]], limits: Mapping[NumberPlace, int]
     ) -> Iterator[NumberCounter]:
-        """Read the next value of each AUTO_INCREMENT column in `fed`. `limits` has the columns' maximums."""
+        """Read the next value of each AUTO_INCREMENT column among the counters in `fed`.
+
+        `fed` maps counters to the columns that get their numbers. `limits` has the maximum of each column's
+        type.
+        """
         places = {place.table: place for place in fed if place.column}
         if not places:
             return
         for table, (upcoming,) in self._rows("TABLES", ["AUTO_INCREMENT"], "TABLE_TYPE <> 'VIEW'"):
             if place := places.get(table):
-                # The type's maximum is ignored as a sentinel: raised past it, the table would take no row.
+                # A stored value at the type's maximum is taken for a sentinel, and ignored: with its counter
+                # raised past that, the table would accept no more rows.
                 yield NumberCounter(place, fed[place], int(upcoming or 1), last=limits[place] - 1)
 
     def _sequences(self, fed: Mapping[NumberPlace, Sequence[NumberFeed]]) -> Iterator[NumberCounter]:
@@ -221,6 +243,7 @@ class CounterCatalog:
             rows += self._server.table(self._context, "; ".join(batch))
         for place, row in zip(places, rows, strict=True):
             upcoming, lowest, highest, step, cache, cycles = map(int, row)
+            # A sequence that is live already may still give out cached numbers before `upcoming`.
             may_be_in_use = self._locations[place.table] == place.table
             yield NumberCounter(
                 place,

@@ -64,17 +64,20 @@ class NumberFeed:
 
 
 def feeds_of_default(column: NumberPlace, default: str) -> list[NumberFeed]:
-    """Return the feeds of a default such as ``nextval(`shop`.`numbers`)``."""
+    """Return a link (feed) to `column` from each sequence in its default, such as ``nextval(`s`.`ids`)``."""
     return _FeedReader(column.table).feeds(column, _words(default))
 
 
 def feeds_of_trigger(table: TableName, body: str) -> list[NumberFeed]:
-    """Return the feeds of one trigger on `table`. Routines that it calls are not followed."""
+    """Return a link (feed) for each column that a trigger on `table` fills from a sequence or a column.
+
+    Routines that the trigger calls are not followed.
+    """
     return list(_FeedReader(table).read(_words(body)))
 
 
 def feeds_of_programs(schema: str, programs: bytes) -> Iterator[NumberFeed]:
-    """Yield the feeds of the triggers among dumped programs."""
+    """Yield a link (feed) for each column that a dumped trigger fills from a sequence or another column."""
     for program in list(statements(programs))[1:]:
         if program.title()[0] != "trigger":
             continue
@@ -116,7 +119,10 @@ def _begins(words: Words, *expected: str) -> bool:
 
 
 def _take_name(words: Words, schema: str) -> tuple[TableName, Words]:
-    """Return the table or sequence that `words` begin with, and the remaining words."""
+    """Return the table or sequence that `words` begin with, and the remaining words.
+
+    `schema` applies if the name has no schema of its own.
+    """
     match words:
         case [other_schema, ".", name, *rest]:
             return (unquoted(other_schema), unquoted(name)), rest
@@ -190,8 +196,9 @@ class _FeedReader:
         ]
 
     def _assign(self, target: Words, value: Words) -> Iterator[NumberFeed]:
-        """Yield the feeds of an assignment to ``NEW.column``. For a variable, remember the value's
-        origins.
+        """Yield a feed from each sequence or column in `value`, if `target` is ``NEW.column``.
+
+        For a variable, only remember these origins, because it may be stored in a column later.
         """
         if _begins(target[-3:], "NEW", "."):
             yield from self.feeds(_column(self.table, target[-1]), value)

@@ -58,7 +58,8 @@ class CounterRaiser:
     def for_table(self, names: SwapNames, loaded: str, name: str, belongings: TableAttachments) -> None:
         """Raise the counters that would be behind once the table `loaded` is live as `name`.
 
-        This includes the sequences that are restored with the table.
+        `belongings` are the sequences, triggers and foreign keys that are restored with the table. They show
+        which columns get their numbers from which counters.
         """
         schemas = read_schemas(self.context, self.server)
         table = (names.live, name)
@@ -76,7 +77,10 @@ class CounterRaiser:
         self._raise_all(arrivals)
 
     def after_swap(self) -> None:
-        """Catch up with the numbers that the replaced counters gave out while the swap was waiting."""
+        """Catch up with the numbers that the replaced counters gave out while the swap was waiting.
+
+        This concerns the restored counters whose numbers also go into tables that stayed live (`_shared`).
+        """
         if self._shared:
             self.for_live_tables(self._shared)
 
@@ -90,7 +94,11 @@ class CounterRaiser:
             self._warn_once(f"counters were not checked again after the swap: {error.message}")
 
     def _raise_all(self, arrivals: Arrivals) -> None:
-        """Raise each counter that `arrivals` affect past the numbers in the columns that it feeds."""
+        """Raise each counter that `arrivals` affect past the numbers in the columns that it feeds.
+
+        `arrivals` are the tables that are about to go live. A counter that stayed behind would give out a
+        number twice.
+        """
         counters: list[NumberCounter] = []
         with self._warn_on_error("sequences and AUTO_INCREMENT counters were not checked"):
             counters = CounterCatalog(self.context, self.server, arrivals).counters()
@@ -104,6 +112,7 @@ class CounterRaiser:
                     )
                     continue
                 queries[feed] = _held_sql(counter, feed, locations[feed.holder.table])
+                # A live table goes on taking numbers until the swap, so this counter is checked again then.
                 if feed.holder.table not in arrivals.tables:
                     self._shared.add(counter.place.table)
         answers = self._run_queries({query: feed for feed, query in queries.items()})
@@ -117,7 +126,11 @@ class CounterRaiser:
                 self._raise_counter(counter, locations[counter.place.table], number, held[number])
 
     def _run_queries(self, queries: Mapping[str, NumberFeed]) -> dict[str, str]:
-        """Return the line that each query prints. A table that cannot be read does not hide the others."""
+        """Run one-row queries in batches, and return the line that each query prints.
+
+        A batch that fails is repeated query by query. A query that still fails gets no answer, but a warning
+        that names the counter and the column of its feed.
+        """
         answers: dict[str, str] = {}
         for batch in batches(queries):
             try:
@@ -193,7 +206,11 @@ def number_to_pass(counter: NumberCounter, held: Sequence[int]) -> int | None:
 
 
 def _held_sql(counter: NumberCounter, feed: NumberFeed, location: TableName) -> str:
-    """Return a query for the lowest and the highest number in a column that `counter` has yet to give out."""
+    """Return a query for the lowest and the highest number in a column that `counter` has yet to give out.
+
+    The column is `feed.holder`, and `location` is the name that its table has now. A SUFFIX column has the
+    number at the end of a text, as in INV-0042.
+    """
     value = identifier(feed.holder.column)
     if feed.form is NumberForm.SUFFIX:
         value = f"NULLIF(REGEXP_SUBSTR({value}, '[0-9]+$'), '')"

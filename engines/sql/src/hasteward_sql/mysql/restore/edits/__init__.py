@@ -1,3 +1,1 @@
-"""Presents a stored snapshot in a changed form: with a corrected catalog, or converted for the other
-product.
-"""
+"""Presents a stored snapshot with a corrected catalog, or converted between MySQL and MariaDB."""

@@ -69,6 +69,7 @@ def _may_differ_from_dump(manifest: Manifest, schema: str) -> bool:
     catalog = catalog_of(manifest)
     section = manifest.section(f"tables:{schema}")
     entry = catalog["schemas"][schema]
+    # A backup records no counts if it has noticed that objects changed during the dump.
     if entry.get("counts") is None:
         return True
     if "one_moment" in catalog:  # Such a backup has compared the definitions before and after the dump.
@@ -94,7 +95,10 @@ class _StoredSchema(DumpedTables):
     texts: dict[str, bytes] = field(default_factory=dict)
 
     def read_tables(self, chunks: Chunks) -> None:
-        """Record the tables, foreign keys and stray views of a tables section, except the marker table."""
+        """Record the tables, foreign keys and stray views of a tables section, except the marker table.
+
+        Stray views were created during the backup, and so were dumped among the tables.
+        """
         for unit in scan(chunks):
             self.among_tables.take(unit)
             table = created_table(unit)

@@ -86,6 +86,7 @@ def prepare_move(
     default = "utf8mb4_0900_ai_ci" if of_mysql_8 else "utf8mb4_general_ci"
     conversion = Conversion(server.flavour, _read_collations(context, server), default)
     schemas = {name: _converted_entry(conversion, name, catalog["schemas"][name]) for name in entries}
+    # A dry run, which refuses what cannot be converted and collects `conversion.changes`.
     _Rehearsal(context, server, conversion, options, schemas, version).run(source)
     accounts = _chosen_accounts(context, server, source, conversion, only_adds=options.only_adds)
     converted = {
@@ -184,6 +185,7 @@ def _read_accounts(context: EngineContext, server: Server, source: RestoreSource
     if not users:
         return {}
     rights = read_grants(source, users)
+    # Only hashes of this plugin carry over. Other accounts are locked, with a random password.
     has_native = any(
         row[:2] == ["mysql_native_password", "ACTIVE"] for row in server.table(context, "SHOW PLUGINS")
     )
@@ -229,7 +231,11 @@ class _Rehearsal:
         self._check_trust()
 
     def _tables(self, schema: str, chunks: Chunks) -> None:
-        """Convert a schema's tables, collecting their definitions, new offsets, and TIMESTAMPs after 2038."""
+        """Convert a schema's tables without loading them, and collect what the restore must know first.
+
+        That is their definitions, for the server's syntax check; their offsets in the converted dump, for a
+        parallel load; and TIMESTAMP values after 2038, which MySQL cannot store.
+        """
         if self.options.table:
             chunks = only_table(chunks, self.options.table)
         spans, late = SpanRecorder(), LateTimestamps()

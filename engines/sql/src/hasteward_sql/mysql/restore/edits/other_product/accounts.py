@@ -55,6 +55,7 @@ def moved_account(
     elif password:
         login = f"WITH mysql_native_password AS '{password[1].decode()}'"
     else:
+        # The prefix has each kind of character that a password policy may demand.
         login = f"BY 'Aa1-{random_hex}'"
     if not password:
         notes.append(
@@ -76,7 +77,8 @@ def moved_account(
 def would_shadow(name: str, existing: Collection[tuple[str, str | None]]) -> bool:
     """Return whether a server may choose this new account for logins that an existing account gets today.
 
-    A locked root@127.0.0.1 would shut out root@localhost. The host % is always chosen last.
+    A locked root@127.0.0.1 would shut out root@localhost. The host % is always chosen last. An anonymous
+    account (no user name) matches every user.
     """
     user, host = split_account_name(name)
     if (user, host) in existing or host == "%":

@@ -34,7 +34,7 @@ class MaskedSql:
         return f"{quote}{len(self._hidden) - 1}{quote}"
 
     def replace(self, pattern: str, replacement: str) -> bool:
-        """Replace every match; returns whether there was one."""
+        """Replace every match outside of strings, quoted names and comments. Return whether there was one."""
         self.code, count = re.subn(pattern, replacement, self.code)
         return count > 0
 
