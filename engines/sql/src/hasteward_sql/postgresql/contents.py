@@ -50,10 +50,10 @@ def _table_items(source: RestoreSource, database: str) -> Iterator[Item]:
 
 
 def _read_table_names(source: RestoreSource, database: str, parts: Collection[str]) -> list[QualifiedName]:
-    """Return the names of a database's tables.
+    """Return the names of a database's tables, if possible without reading the dump.
 
-    They come from the manifest's `parts` if these name as many tables as the server counted at the backup.
-    Otherwise the dump has to be read.
+    `parts` are the dump's headings as the manifest lists them, such as ``table public.orders``. They are
+    trusted if they name as many tables as the server counted at the backup.
     """
     entry = source.manifest.catalog["databases"][database]
     names = [QualifiedName(*match.groups()) for match in map(_UNAMBIGUOUS_TABLE.fullmatch, parts) if match]

@@ -149,8 +149,8 @@ class PostgresScratch:
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every database, including ``postgres`` and ``template1``.
 
-        A failure is blamed on the backup only if no difference between the scratch server and the source can
-        explain it.
+        A failure is blamed on the backup (code `OBJECT_FAILED`, or Unproven) only if no difference between
+        the scratch server and the source can explain it.
         """
         login = self.server.login
         destination = Destination(
@@ -158,7 +158,7 @@ class PostgresScratch:
             login,
             self.server.release,
             self.server.client,
-            ("",),
+            ("",),  # the loading role connects through the login's own host
             _TEXTS,
             lambda _context: None,
             disposable=True,
@@ -306,8 +306,8 @@ def start(
 ) -> PostgresScratch:
     """Start an empty server that is set up like the source of the backup.
 
-    Raises DependencyError if the programs are missing or have another version, and RunFailed if the server
-    does not start.
+    `quarters` names the machine or pod, and the folder for the server's files. Raises DependencyError if the
+    programs are missing or have another version, and RunFailed if the server does not start.
     """
     place = quarters.place
     folder = quarters.folder
@@ -382,7 +382,10 @@ def _configuration_lines(
 
 
 def _source_settings(context: EngineContext, manifest: Manifest, place: Place) -> dict[str, str]:
-    """Return the source's settings that the scratch server should copy, limited by its free memory."""
+    """Return the source's settings that the scratch server should copy.
+
+    maintenance_work_mem is limited by the free memory in `place`, where the scratch server runs.
+    """
     extensions: set[str] = set()
     for entry in manifest.catalog["databases"].values():
         extensions.update(str(row["name"]) for row in entry["extensions"])
@@ -427,6 +430,7 @@ def _is_from_standby(manifest: Manifest) -> bool:
 
 
 def _superuser_name(manifest: Manifest) -> str:
+    """Return the source's bootstrap superuser, whose name the scratch server's superuser gets too."""
     return str(manifest.catalog.get("superuser") or "postgres")
 
 

@@ -49,9 +49,10 @@ def staging_name(context: EngineContext) -> str:
 def find_rejection(
     context: EngineContext, login: Login, role_hosts: Sequence[str], database: str
 ) -> Rejection | None:
-    """Try the logins that a restore needs for `database`, and return the server's rejection, if any.
+    """Probe whether pg_hba.conf admits a restore's logins to `database`. Return the rejection, if any.
 
-    The loading role counts as rejected only if it is rejected through every one of `role_hosts`.
+    These are `login` and the unprivileged role that loads the dump. Neither that role nor the database has to
+    exist yet. The role counts as rejected only if it fails through all `role_hosts`; "" is the login's host.
     """
     role = replace(login, user=f"{LOAD_ROLE_PREFIX}{context.run.job}", password="")
     logins = [login, *(replace(role, host=host or login.host) for host in role_hosts)]

@@ -118,14 +118,18 @@ _LISTS = f"""WITH s AS (SELECT oid FROM pg_namespace WHERE {USER_SCHEMA}),
 
 
 def _non_member(catalog: str, oid: str = "oid") -> str:
-    """Return an SQL condition that excludes the members of extensions, which the CTE ``e`` lists."""
+    """Return an SQL condition that the object `oid` of this `catalog` does not belong to an extension.
+
+    The surrounding query must list the members of extensions in a CTE named ``e``.
+    """
     return f"('{catalog}'::regclass, {oid}) NOT IN (TABLE e)"
 
 
 def user_defined(schema: str) -> str:
-    """Return an SQL condition for user objects whose `schema` column is among the schemas of the CTE ``s``.
+    """Return an SQL condition for the objects that users have created in their own schemas.
 
-    The bound on the OID lets an index skip the thousands of objects that initdb creates.
+    `schema` is the column with the schema's OID. The surrounding query must list the users' schemas in a CTE
+    named ``s``. The bound on the OID lets an index skip the thousands of objects that initdb creates.
     """
     return f"oid >= {FIRST_OWN_OID} AND ({schema} IN (TABLE s)) IS TRUE"
 

@@ -192,8 +192,8 @@ def environment(
     """Return the ``env ...`` prefix that makes a client program behave the same everywhere.
 
     `settings` and then `options` are ``name=value`` settings for the session. They are left out where they
-    would fail the connection: all of them behind a pooler, and superuser settings for other users. `role`
-    becomes part of the application name.
+    would fail the connection: all of them behind a pooler, and superuser settings for other users. `role` is
+    no database role: it labels the session's purpose in its application name.
     """
     argv = [
         "env",
@@ -224,7 +224,8 @@ def psql(
 ) -> list[str]:
     """Return the command for a psql that reads no start-up files and stops at the first error.
 
-    An empty `database` means the login's home database. `options` are further ``name=value`` settings.
+    An empty `database` means the login's home database. `options` are ``name=value`` settings in addition to
+    `settings`. `role` is no database role: it labels the session's purpose in its application name.
     """
     argv = environment(context, *login.settings, *options, role=role, settings=settings, login=login)
     if login.host == _LOOPBACK:
@@ -258,6 +259,7 @@ class Query(Generic[T]):
     """A query with the function that parses its answer, so that several can run in parallel."""
 
     def __init__(self, question: Question, parse: Callable[[Captured], T]) -> None:
+        """Keep the command `question` for later. `parse` turns its output into the query's result."""
         self.question = question
         self._parse = parse
         self.answer: Captured | HastewardError | None = None
@@ -289,7 +291,10 @@ def run_each(context: EngineContext, *asked: Query[Any] | None) -> None:
 
 
 def ask(context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0) -> Captured:
-    """Run one read-only statement. Raises RunFailed if psql fails."""
+    """Run one read-only statement, and return psql's raw output. Raises RunFailed if psql fails.
+
+    `seconds` is the statement timeout; 0 means the default.
+    """
     return text_query(context, login, sql, database=database, seconds=seconds).run(context)
 
 
@@ -329,7 +334,10 @@ def _set_statements(settings: Iterable[str]) -> str:
 
 
 def read_only_session(login: Login, seconds: int) -> str:
-    """Return SQL that makes a session with our usual settings read-only, and limits queries to `seconds`."""
+    """Return SQL that makes a session read-only, and limits its queries to `seconds`.
+
+    A pooler drops the settings that are sent at login, so behind a pooler the SQL sets these too.
+    """
     if login.pooled:
         return _pooler_setup_sql(login, seconds)
     return _set_statements(_read_only_settings(seconds))
@@ -359,7 +367,11 @@ def query(context: EngineContext, login: Login, sql: str, *, database: str = "",
 def json_query(
     context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0
 ) -> Query[Any]:
-    """Return a `Query` for one read-only statement that returns one JSON document."""
+    """Return a `Query` for one read-only statement that returns one JSON document.
+
+    A named `database` may hold names that are not UTF-8, which only `json_queries` handles. Without it, the
+    login's home database is used. `seconds` is the statement timeout; 0 means the default.
+    """
     if database:
         batch = json_queries(context, login, [(database, [sql])], seconds=seconds)
         return batch.map(lambda documents_by_database: documents_by_database[0][0])
@@ -436,7 +448,8 @@ def feed_section(
 ) -> str:
     """Run a program with `chunks` on stdin, and return the end of its output.
 
-    The password is passed on a separate file descriptor. `known` and `short` are passed on to `upload`.
+    The password is passed on a separate file descriptor. `known` is the digest of `chunks`, if known. `short`
+    says that they fit into memory, which makes the upload start sooner.
     """
     with _errors_without_prompt():
         result = upload(
@@ -463,6 +476,10 @@ def run_script(
     options: tuple[str, ...] = (),
     settings: Sequence[str] = SETTINGS,
 ) -> str:
-    """Run a script that changes something. Raises RunFailed with the server's message."""
+    """Run a script that changes something, and return the end of psql's output.
+
+    `settings` and `options` are ``name=value`` settings of the session. Raises RunFailed with `what` and the
+    server's message, which VERBOSITY makes include the SQLSTATE.
+    """
     argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
     return feed_script(context, login, argv, script, what=what)

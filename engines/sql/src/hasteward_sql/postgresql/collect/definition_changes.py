@@ -34,7 +34,8 @@ def tables_sql(without_rows: Sequence[Name]) -> str:
     """Return a query with one row ``STATE table NAME`` for each table whose rows are dumped.
 
     STATE consists of the table's file number and a hash of its column names. It changes when the table is
-    rewritten or truncated, or when its columns change.
+    rewritten or truncated, or when its columns change. If that happens during a dump, pg_dump may have read
+    the table as empty or wrongly.
     """
     excluded = ", ".join(f"({literal(schema)}, {literal(name)})" for schema, name in without_rows)
     exclusion = f"AND (nspname::text, relname::text) NOT IN (VALUES {excluded})" if excluded else ""

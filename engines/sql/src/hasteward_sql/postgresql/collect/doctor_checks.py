@@ -62,7 +62,10 @@ def restore_checks(context: EngineContext, login: Login, role_hosts: Sequence[st
 
 
 def _admission_checks(context: EngineContext, login: Login, role_hosts: Sequence[str]) -> Iterator[Check]:
-    """Yield a warning if a restore could not connect to the new database that it loads into."""
+    """Yield a warning if a restore could not connect to the new database that it loads into.
+
+    A superuser's restore also logs in as an unprivileged loading role, through one of `role_hosts`.
+    """
     if login.pooled:
         text = f"{login} is a connection pooler, and a restore needs the server itself"
         yield Check(

@@ -40,7 +40,7 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
         for row in facts["databases"]
         if not _is_left_by_restore(str(row["name"]), row["comment"])
     ]
-    names.sort(key=lambda name: name in BUILTIN_DATABASES)
+    names.sort(key=lambda name: name in BUILTIN_DATABASES)  # the likeliest to have data come first
     has_data = attempt(f"the tables in {login}", lambda: _has_user_data(context, login, names))
     return Identity({SYSTEM: str(facts["system"])}, has_data)
 
@@ -48,7 +48,7 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
 def _has_user_data(context: EngineContext, login: Login, databases: list[str]) -> bool:
     """Return whether any of `databases` holds user data.
 
-    The first database is queried alone: each database takes a session, and the first usually has data.
+    The first is queried alone. It usually has data, which saves a connection to each of the others.
     """
     if any(query_each(context, login, _HAS_DATA_SQL, databases[:1])):
         return True

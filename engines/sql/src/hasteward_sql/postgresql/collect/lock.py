@@ -35,7 +35,10 @@ _HEARTBEAT_SECONDS = 20.0
 
 
 def require_free(context: EngineContext, login: Login, holders: Iterable[Mapping[str, Any]]) -> None:
-    """Raise Refused if another run holds the server's lock. `holders` is the result of `HOLDERS`."""
+    """Raise Refused if another run holds the server's lock.
+
+    `holders` are the sessions with the lock. Their application name, ``hasteward-RUN-lock``, names their run.
+    """
     for holder in holders:
         if holder["application"] != application_name(context, _ROLE):
             run = holder["application"].removeprefix("hasteward-").removesuffix(f"-{_ROLE}")
@@ -88,6 +91,7 @@ class ServerLock:
                 context.reporter.emit(Warned("lock.none", text))
                 return
             stack.callback(context.clock.every(_HEARTBEAT_SECONDS, self._heartbeat))
+            # The earlier session, if any, must have held the lock until now. Then it is ended.
             self.check()
             self.release()
             self._stack = stack.pop_all()

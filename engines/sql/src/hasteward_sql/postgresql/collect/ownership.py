@@ -56,8 +56,9 @@ def _in_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, where
 def _without_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, where: str = "true") -> str:
     """Return a SELECT of the owners and privileges of one kind of object that has no schema.
 
-    The columns are the same as for `_in_schema`. `kind` is the keyword in ALTER and GRANT, and `prefix`
-    starts the catalog's column names.
+    The columns are kind, catalog, OID, owner, ACL, and whether a user created the object. `kind` is the
+    keyword in ALTER and GRANT. `prefix` starts the catalog's column names, as "lan" does in pg_language.
+    `acl` says whether the catalog has an ACL column.
     """
     acl_column = f"{prefix}acl" if acl else "NULL"
     return (
@@ -150,12 +151,18 @@ SELECT json_build_object('rights', (SELECT coalesce(json_agg(json_build_object('
 
 
 def _select_by_name(word: str, catalog: str, name: str, where: str = "true") -> str:
-    """Return a SELECT of catalog, OID and description; the description is `word` and the column `name`."""
+    """Return a SELECT of catalog, OID and description for a kind of object that needs a superuser.
+
+    The description is `word` followed by the column `name`, such as ``event trigger audit``.
+    """
     return f"SELECT '{catalog}'::regclass, oid, format('{word} %I', {name}) FROM {catalog} WHERE {where}"
 
 
 def _select_by_identity(word: str, catalog: str, where: str = "true") -> str:
-    """Return a SELECT of catalog, OID and description for user objects whose name alone is ambiguous."""
+    """Return a SELECT of catalog, OID and description for a kind of object that needs a superuser.
+
+    The description is `word` followed by the object's full identity, because its name alone is ambiguous.
+    """
     name = f"(pg_identify_object('{catalog}'::regclass, oid, 0)).identity"
     return (
         f"SELECT '{catalog}'::regclass, oid, '{word} ' || {name} FROM {catalog} x"
@@ -181,7 +188,10 @@ _HAS_SUPERUSER_SETTINGS = (
 
 
 def _user_mappings(description: str, option: str) -> str:
-    """Return a SELECT of the user mappings with an option that matches the regular expression `option`."""
+    """Return a SELECT of the user mappings with an option that only a superuser may set.
+
+    `option` is a regular expression for it, and `description` says it in words, such as "with a certificate".
+    """
     return (
         "SELECT 'pg_user_mapping'::regclass, umid,"
         f" format('user mapping for server %I {description}', srvname)"
@@ -267,7 +277,10 @@ def _requirements_sql(branches: tuple[str, ...], lacks: str) -> str:
 
 
 def _objects_cte(branches: tuple[str, ...]) -> str:
-    """Return a WITH clause that defines ``t`` as the union of the SELECTs in `branches`."""
+    """Return the WITH clause whose table ``t`` lists a database's objects, with owners and privileges.
+
+    Each SELECT in `branches` contributes one kind of object.
+    """
     return f"{_HEAD}{' UNION ALL '.join(branches)})"
 
 

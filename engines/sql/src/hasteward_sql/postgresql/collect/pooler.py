@@ -12,9 +12,10 @@ _ROUNDS = 5
 
 
 def _probe_script(argv: list[str], password: str) -> str:
-    """Return a psql script that prints, in turns, its own backend's PID and the PID of a new client's.
+    """Return a psql script that reveals whether a pooler gives two clients the same server process.
 
-    The new client is started with `argv`. The output has lines such as ``own|4711`` and ``other|4712``.
+    It prints, in turns, the PID of its own backend and the PID that a second psql gets: ``own|4711``,
+    ``other|4712``. That psql is started with `argv`, and reads the password and its query from a pipe.
     """
     pid_query = "SELECT '{}', pg_catalog.pg_backend_pid();"
     other_input = ""

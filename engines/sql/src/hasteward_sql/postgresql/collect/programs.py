@@ -92,7 +92,7 @@ def without_wrapper(context: EngineContext, login: Login, major: int) -> Login:
 
     The wrapper also chooses the server, so the new login names the host and port that the wrapper chose.
     """
-    if login.programs:
+    if login.programs:  # a folder is chosen already, so the wrapper on the PATH is not used
         return login
     folder = f"/usr/lib/postgresql/{major}/bin"
     print_address = [*psql(context, login, ""), "-c", r"\echo :PORT :HOST"]

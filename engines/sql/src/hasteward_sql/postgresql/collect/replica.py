@@ -66,8 +66,8 @@ def unlogged_tables(
 ) -> list[str]:
     """Return ``database: schema.table`` for every unlogged table whose rows are not `excluded`.
 
-    If there are many databases, a look at their files first rules out those without unlogged tables, which
-    saves connecting to them.
+    The dump of a standby would lack these rows. If there are many databases, a look at their files first
+    rules out those without unlogged tables, which saves connecting to them.
     """
     if login.superuser and len(databases) > _FEW_DATABASES:
         with suppress(RunFailed):
@@ -96,6 +96,9 @@ def _unlogged_tables_in(context: EngineContext, login: Login, database: str) -> 
 
 
 def read_sequence_values(context: EngineContext, primary: Login, database: str) -> list[Position]:
-    """Read the schema, name and last value of every used sequence from the primary."""
+    """Read the schema, name and last value of every used sequence from the primary.
+
+    The dump of a standby needs them, because a standby's sequences are up to 32 values ahead.
+    """
     rows = query(context, primary, _SEQUENCES, database=database)
     return [(str(schema), str(name), int(value)) for schema, name, value in rows]

@@ -133,7 +133,7 @@ def _log_in(context: EngineContext, login: Login) -> tuple[Login, Any]:
     """
     try:
         facts = query(context, login, _FACTS_SQL)
-        if facts["pinned"] or login.pooled:
+        if facts["pinned"] or login.pooled:  # "pinned": our startup settings have reached the server
             return login, facts
     except RunFailed as error:
         if _POOLER_ERROR not in error.message:

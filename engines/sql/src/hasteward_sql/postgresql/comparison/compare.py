@@ -40,7 +40,7 @@ def compare_with_live(
     database = options.database
     # A standby cannot apply the script, so the command that is shown must not lead there.
     dialect = PostgresDialect(database, server.primary if server.in_recovery else server.login)
-    dialect.sections(snapshot.manifest)
+    dialect.sections(snapshot.manifest)  # raises early if the snapshot lacks the database
     server_globals = read_globals(context, server.login)
     choice = choose_databases(server_globals).only([database])
     if not choice.databases:
@@ -58,10 +58,10 @@ def compare_with_live(
         skipped = _under_row_security(context, server.login, database)
         for table in unneeded:
             for schema, name in dialect.with_partitions(table):
-                # The live database may have an encoding that lacks other characters.
+                # Only ASCII names are passed to pg_dump: the live encoding may lack other characters.
                 if (schema + name).isascii():
                     skipped.append((schema, name))
-        # pg_dump gets one name on each line.
+        # pg_dump gets one name on each line, so a name with a line break cannot be passed.
         without_rows = ExcludedRows(tuple(name for name in skipped if "".join(name).isprintable()))
         narrowed = replace(choice, without_rows={database: without_rows})
         writer, catalog = write(context, server, sink, server_globals, narrowed)

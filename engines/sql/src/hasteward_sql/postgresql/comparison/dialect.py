@@ -19,11 +19,13 @@ from hasteward_sql.postgresql.restore.gates import check_source
 
 
 class PostgresDialect:
-    """Serves one comparison of `database`. `login` is only for the command that applies the script."""
+    """The PostgreSQL-specific part of one comparison of the rows in a database."""
 
     def __init__(self, database: str, login: Login | None = None) -> None:
+        """Prepare to compare `database`. `login` only appears in the command that is shown to the user."""
         self._database = database
         self._login = login
+        #: the first has read the snapshot, and the last what it is compared with
         self._readers: list[RowReader] = []
 
     def sections(self, manifest: Manifest) -> Collection[str]:
@@ -32,7 +34,10 @@ class PostgresDialect:
         return [f"database:{self._database}"]
 
     def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
-        """Return a new reader for one dump, and keep it for later questions about its schema."""
+        """Return a new reader for one dump, and keep it for later questions about its schema.
+
+        It calls `take_rows` with the rows of each table for which `wants_rows` is true.
+        """
         self._readers.append(RowReader(self._database, take_rows, wants_rows))
         return self._readers[-1]
 
@@ -72,7 +77,10 @@ class PostgresDialect:
         return keeps_values(old.type, new.type)
 
     def write_script(self, script: Script) -> Iterable[bytes]:
-        """Return the pieces of the psql script that puts rows back."""
+        """Return the pieces of the psql script that puts rows back.
+
+        The dump that was read last gives the encoding of the database that the script will change.
+        """
         return map(str.encode, write_script(script, self._readers[-1].encoding))
 
     def client(self) -> tuple[str, ...]:

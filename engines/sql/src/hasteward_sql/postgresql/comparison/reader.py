@@ -36,9 +36,14 @@ _NOT_ROWS = TableNote("rows.large_objects", "large objects are neither compared 
 
 
 class _Copy:
-    """Brings the rows of one COPY into the order of their root's `columns`, and into one spelling."""
+    """Normalises the rows of one COPY, so that equal rows of two dumps have equal bytes."""
 
     def __init__(self, root: Relation, columns: Sequence[str], copied: Sequence[str]) -> None:
+        """Prepare to reorder rows from the column order `copied` into `columns`, and to respell their values.
+
+        `root` is the table, or the topmost parent of a partition. Its column types tell which values, such as
+        timestamps with a time zone, can be spelled in several ways.
+        """
         self.table = root.name
         self._order = [copied.index(name) for name in columns]
         self._is_in_order = columns == copied
@@ -50,7 +55,8 @@ class _Copy:
     def normalized(self, rows: bytes) -> bytes:
         """Return complete `rows` in the root table's column order, with one spelling for each value.
 
-        Usually the rows have that form already, which a search of the whole block finds out quickly.
+        Usually nothing has to change. So the whole block is first searched for each rule's `sign`, a pattern
+        that reveals another spelling, and is split into rows only if necessary.
         """
         signs = {rule.sign for rule in self._respellings}
         present = {sign for sign in signs if sign.search(b"\n" + rows)}
@@ -60,6 +66,7 @@ class _Copy:
         return b"".join(self._normalized_row(row, rules) for row in rows[:-1].split(b"\n"))
 
     def _normalized_row(self, row: bytes, rules: Sequence[Respelling]) -> bytes:
+        """Return one row with its values respelled by `rules`, in the root table's column order."""
         values = row.split(SEPARATOR)
         if len(values) != len(self._order):
             table = printable(".".join(self.table))
@@ -74,6 +81,7 @@ class RowReader:
     """The `DumpReader` for PostgreSQL: collects the schema of a database, and passes on its rows."""
 
     def __init__(self, database: str, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> None:
+        """Prepare to read `database`. `take_rows` gets the rows of each table that `wants_rows` accepts."""
         self.schema = Schema()
         self.encoding = "UTF8"
         self._database = database
@@ -90,11 +98,11 @@ class RowReader:
         self._of_extensions: set[TableName] = set()
 
     def begin(self, kind: str, name: str) -> None:
-        """Start a section."""
+        """Start a section of the dump. Only the section with our database's content is read."""
         self._is_in_database = (kind, name) == ("database", self._database)
 
     def write(self, data: bytes | memoryview) -> None:
-        """Read the next bytes."""
+        """Parse the next bytes of the dump: record what statements define, and pass rows on."""
         if not self._is_in_database:
             return
         for part, text in self._splitter.feed(data):
@@ -104,7 +112,11 @@ class RowReader:
                 self._read_rows(self._copy, text)
 
     def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
-        """Return the tables. Raises Unproven if the dump ends within rows."""
+        """End the dump and return its tables. Partitions count as part of their root table.
+
+        A table whose rows the dump lacks has an `unread` note; the manifest's `catalog` helps to tell why.
+        Raises Unproven if the dump ends within rows.
+        """
         list(self._splitter.end())
         entry = catalog.get("databases", {}).get(self._database, {})
         for quoted in entry.get("left_out", ()):
@@ -116,6 +128,7 @@ class RowReader:
         return {name: table for name, table in tables.items() if not _is_internal(name)}
 
     def _read_statement(self, statement: bytes) -> None:
+        """Handle one statement: a COPY, the dump's encoding, a large object (only noted), or a definition."""
         if copy := _COPY.fullmatch(statement):
             self._copy = self._begin_copy(names_of(copy[1]), names_of(copy[2]))
         elif setting := _ENCODING.match(statement):
@@ -137,6 +150,7 @@ class RowReader:
             self.schema.relations[name] = Relation(name)
         root = self.schema.relations[name]
         self._copies[name] += 1
+        # The first COPY fixes the column order for all partitions: the declared order, if the columns match.
         is_as_declared = set(root.stored_columns) == set(copied)
         columns = self._columns.setdefault(name, root.stored_columns if is_as_declared else copied)
         if set(columns) != set(copied):
@@ -168,7 +182,8 @@ class RowReader:
         is_unlogged = any(member.is_unlogged for member in with_rows)
         if is_unlogged and entry.get("unlogged"):
             return _UNLOGGED
-        # COPY statements are counted, because that of a partition may name the root.
+        # Each partition needs a COPY. They are counted, not matched by name, because a COPY may name the root
+        # instead of its partition. "emptied" lists the tables whose rows the user has excluded.
         if self._copies[root.name] < len(with_rows):
             if is_unlogged and list(root.name) not in entry.get("emptied", ()):
                 return _UNLOGGED
@@ -187,7 +202,10 @@ class RowReader:
         return any(columns <= relation.columns.keys() for relation in self.schema.relations.values())
 
     def _table(self, root: Relation, unread: TableNote | None) -> Table:
-        """Describe a table for the comparison, including the foreign keys and triggers of its partitions."""
+        """Describe a table for the comparison, including the foreign keys and triggers of its partitions.
+
+        `unread` says why the dump lacks rows of the table, or is None if it has them all.
+        """
         columns = self._columns.get(root.name, root.stored_columns)
         # The dump has no values for a key on a generated column.
         unique_keys = [key for key in root.unique_keys() if set(key) <= set(columns)]
@@ -214,7 +232,7 @@ class RowReader:
 
 
 def _is_internal(table: TableName) -> bool:
-    """Whether a restore or TimescaleDB keeps the table for itself."""
+    """Return whether the table is a working table of a restore or of TimescaleDB, and so not compared."""
     if table[0] == AIDS_SCHEMA or table[0].startswith(_TIMESCALE_SCHEMAS):
         return True
     return any(part.startswith((NEW_PREFIX, OLD_PREFIX)) for part in table)

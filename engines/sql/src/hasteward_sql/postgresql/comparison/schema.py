@@ -80,6 +80,7 @@ class Relation:
     columns: dict[str, DeclaredColumn] = field(default_factory=dict)
     partition_of: TableName | None = None
     partitions: list[Relation] = field(default_factory=list)
+    #: the tables that inherit from this table
     heirs: list[TableName] = field(default_factory=list)
     #: empty if the table is partitioned by an expression
     partition_columns: Key = ()
@@ -100,7 +101,10 @@ class Relation:
             yield from partition.family()
 
     def column(self, name: str) -> Column:
-        """Describe a column. The dump does not declare the columns that come from an extension."""
+        """Describe the column `name` for the comparison.
+
+        The dump does not declare a column that comes from an extension, so such a column gets an empty type.
+        """
         declared = self.columns.get(name, DeclaredColumn())
         return Column(
             name,
@@ -122,7 +126,7 @@ class Relation:
             first, *others = (partition.unique_keys() for partition in self.partitions)
             for key in first:
                 if all(key in other for other in others):
-                    # Two partitions may use the same key, but not with the same partition key.
+                    # A value may repeat in another partition. Together with the partition columns, it cannot.
                     columns = dict.fromkeys(key + self.partition_columns)
                     keys.append(tuple(columns))
         return list(dict.fromkeys(keys))
@@ -148,7 +152,7 @@ class Schema:
         if match := _ALTER_TABLE.match(statement):
             self._alter(self._table_in(match), statement[match.end() :])
         elif match := _UNIQUE_INDEX.match(statement):
-            if b" WHERE " not in masked(statement):
+            if b" WHERE " not in masked(statement):  # a partial index is no key for all rows
                 columns = _INDEXED_COLUMN.findall(match["columns"])
                 self._table_in(match).keys.append(names_of(b", ".join(columns)))
         elif match := _TRIGGER.match(statement) or _RULE.match(statement):
@@ -165,7 +169,10 @@ class Schema:
             self._create(statement)
 
     def _table_in(self, match: re.Match[bytes]) -> Relation:
-        """Return the table that a statement names. For a view, return a relation that is not stored."""
+        """Return the table that a statement names.
+
+        An unknown name, such as a view's, gives a throwaway relation, so that the statement has no effect.
+        """
         name = names_of(match["table"])
         return self.relations.get(name) or Relation(name, is_table=False)
 
@@ -259,6 +266,7 @@ def _add_key(relation: Relation, key: Key, *, is_primary: bool) -> None:
 
 
 def _trigger_name(kind: bytes, quoted: bytes) -> str:
+    """Return the name of a trigger or rule as the user is shown it."""
     name = printable(names_of(quoted)[0])
     return f"{name} (a rule)" if kind == b"RULE" else name
 

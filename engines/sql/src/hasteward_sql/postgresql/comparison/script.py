@@ -91,6 +91,7 @@ class _Step:
 
     @property
     def restored(self) -> tuple[str, ...]:
+        """The columns that an update puts back; empty for a step that inserts."""
         return self.group.columns if self.group else ()
 
 
@@ -98,8 +99,9 @@ class _Literals:
     """Writes string constants for a database with the given encoding, each on one line and in valid UTF-8."""
 
     def __init__(self, encoding: str) -> None:
+        """Choose how to write non-ASCII characters for a database with this PostgreSQL `encoding`."""
         self._codec = codec_of(encoding)
-        # Python and PostgreSQL map some characters of these encodings differently.
+        # Python and PostgreSQL map some characters of these encodings differently, so bytes are written.
         self._needs_bytes = encoding.startswith(("EUC_", "MULE_"))
 
     def text(self, text: str) -> str:
@@ -116,6 +118,7 @@ class _Literals:
         return ", ".join(map(self._value, values))
 
     def _value(self, value: bytes) -> str:
+        """Return a value in COPY's text format as an SQL constant."""
         if value == NULL:
             return "NULL"
         return self.text(decoded(unescaped(value)))
@@ -175,7 +178,7 @@ def _steps(tables: Sequence[TableScript]) -> list[_Step]:
         # Updates come first: they may free a unique value that a missing row needs.
         groups: list[UpdateGroup | None] = list(table.updates)
         if table.insert_count:
-            groups.append(None)
+            groups.append(None)  # the step that inserts
         for group in groups:
             if not is_batch_open:
                 batch += 1
@@ -205,7 +208,10 @@ def _heading(step: _Step) -> str:
 
 
 def _row_lines(step: _Step, literals: _Literals) -> Iterator[str]:
-    """Yield one line of a VALUES list for each row that `step` inserts or updates."""
+    """Yield one line of a VALUES list for each row that `step` inserts or updates.
+
+    A row to insert gets a comment if it has a twin: a new row that differs from it only in its key.
+    """
     if step.group is None:
         for insert in step.table.inserts():
             yield f"({literals.values(insert.values)}),{_TWIN if insert.has_twin else ''}\n"
@@ -218,7 +224,8 @@ def _row_lines(step: _Step, literals: _Literals) -> Iterator[str]:
 def _staging_inserts(step: _Step, lines: Iterable[str]) -> Iterator[str]:
     """Yield INSERT statements of limited size that load `lines` into the step's temporary table.
 
-    Each statement ends with an empty row that is ignored, so that the user can remove any line before it.
+    Every line ends with a comma, and each statement with a row of NULLs that is ignored. So the user can
+    remove any line without breaking the syntax.
     """
     opening = f"INSERT INTO pg_temp.hasteward_step_{step.number} VALUES\n"
     empty_row = ", ".join(["NULL"] * (len(step.columns) + len(step.restored)))

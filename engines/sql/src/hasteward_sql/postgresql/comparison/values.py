@@ -38,8 +38,10 @@ _FAMILIES = (
 
 @dataclass(frozen=True, slots=True)
 class Respelling:
-    """How to respell the values of a column. A block of rows needs it only if `sign` occurs in the block,
-    which is searched with a line break before its first row.
+    """How to give the values of the column at `position` one spelling.
+
+    A block of rows needs `respell` only if the pattern `sign` occurs in it. The block is searched with a line
+    break before its first row.
     """
 
     position: int
@@ -51,7 +53,7 @@ def in_utf8(text: bytes, encoding: str) -> bytes:
     """Convert text from the encoding of a database. Bytes that have no character in Unicode are kept."""
     if encoding == "UTF8" or text.isascii():
         return text
-    if encoding == "EUC_JP" and _EUC_TILDE in text:
+    if encoding == "EUC_JP" and _EUC_TILDE in text:  # kept, because Python would turn it into ASCII's tilde
         return _EUC_TILDE.join(in_utf8(part, encoding) for part in text.split(_EUC_TILDE))
     return encoded(text.decode(codec_of(encoding), "surrogateescape"))
 
@@ -64,7 +66,11 @@ def unescaped(value: bytes) -> bytes:
 
 
 def respelling(position: int, column_type: str) -> Respelling | None:
-    """Return how to normalise the column at `position`, or None if its type has only one spelling."""
+    """Return how to normalise the column at `position`, or None if its type has only one spelling.
+
+    Server settings decide how a dump spells timestamps and bytea, so these are brought into UTC and hex. The
+    pattern in the result finds values that may be spelled otherwise.
+    """
     name = _type_name(column_type)
     earlier_columns = rb"\n(?:[^\t\n]*+\t){%d}" % position
     if name.removesuffix("[]") in _ZONED_TYPES:
@@ -93,7 +99,11 @@ def fold_of(column_type: str, *, ignores_case: bool) -> Respell | None:
 
 
 def keeps_values(old_type: str, new_type: str) -> bool:
-    """Whether a value has the same spelling and meaning in both types."""
+    """Return whether values keep their text and meaning when a column's type changes to `new_type`.
+
+    Only then can the column be compared between two dumps. It holds for integer to bigint, but not for a
+    numeric with another scale, or a timestamp with fewer digits.
+    """
     if old_type == new_type:
         return True
     if old_type.endswith("[]") != new_type.endswith("[]"):
@@ -140,6 +150,7 @@ def _without_padding(value: bytes) -> bytes:
 
 
 def _in_utc(value: bytes) -> bytes:
+    """Convert every timestamp in a value, which may be a range or an array, to UTC."""
     return _TIMESTAMP.sub(_timestamp_in_utc, value)
 
 
@@ -169,10 +180,12 @@ def _hex_digits(text: bytes) -> bytes:
 
 
 def _bytea_in_hex(value: bytes) -> bytes:
+    """Return a bytea value of COPY in the hex format, whichever ``bytea_output`` the dump had."""
     return rb"\\x" + _hex_digits(unescaped(value))
 
 
 def _bytea_array_in_hex(value: bytes) -> bytes:
+    """Return a bytea array of COPY with its elements in the hex format. Bounds such as ``[0:1]=`` stay."""
     bounds, brace, elements = unescaped(value).partition(b"{")
     return bounds + brace + _ARRAY_ELEMENT.sub(_element_in_hex, elements)
 

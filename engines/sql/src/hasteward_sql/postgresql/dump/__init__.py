@@ -141,7 +141,7 @@ def _parallel_dump_count(context: EngineContext, login: Login) -> int:
     machine = read_machine(context, login.place, measured.result(), buffers=buffers)
     # Each dump takes two connections. One of the dumps mostly waits for its turn, and so needs no core.
     return choose_session_count(
-        0,
+        0,  # no number was asked for
         replace(machine, cores=min(_MAX_PARALLEL_DUMPS, (machine.cores or 1) + 1)),
         connections=connections // 2,
         busy=False,
@@ -174,7 +174,10 @@ def _warn_of_globals(context: EngineContext, server_globals: ServerGlobals) -> N
 
 
 def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
-    """Return a query that reads ``pg_dump --help`` and results in the options for every run of pg_dump."""
+    """Return a query whose result is the list of options for every run of pg_dump.
+
+    It runs ``pg_dump --help``, to learn whether this version has ``--restrict-key``.
+    """
 
     def parse(answer: Captured) -> list[str]:
         if answer.exit_status != 0:
@@ -189,7 +192,7 @@ def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
             options.append("--role=none")
         key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
         if b"--restrict-key" in answer.stdout and key:
-            options.append(f"--restrict-key={key}")  # fixed per run
+            options.append(f"--restrict-key={key}")  # instead of a random key for each database
         return options
 
     return Query(Question(login.place, [*environment(context, login=login), "pg_dump", "--help"]), parse)

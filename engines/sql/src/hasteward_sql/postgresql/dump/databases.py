@@ -120,6 +120,10 @@ class DatabaseWriter:
         choice: Choice,
         width: int,
     ) -> None:
+        """Prepare to dump from `source` into `writer`, with up to `width` runs of pg_dump at a time.
+
+        `options` are for pg_dump. `choice` says which tables are dumped without their rows.
+        """
         self._context = context
         self._source = source
         self._writer = writer
@@ -130,11 +134,15 @@ class DatabaseWriter:
         self._width = width
         self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
         self._running: dict[str, tuple[ExitStack, Download]] = {}
+        #: by database, the attempts that schema changes have used up
         self._changes = Counter[str]()
         # A wait for a lock takes a minute. Between two waits, pg_dump frees the tables that it has locked.
         self._lock_waits_left = int(context.tuning.stall_seconds // 60) - 1
+        #: the databases that are dumped without a second session for their catalog
         self._one_session: set[str] = set()
+        #: the room left in the manifest for spans, which tell a parallel restore where to cut a dump
         self._span_bytes_left = _SPAN_BYTES
+        #: the databases that were dropped, renamed or closed during the backup
         self.gone: list[str] = []
 
     def write(self, databases: Sequence[Row]) -> dict[str, Any] | None:
@@ -213,9 +221,10 @@ class DatabaseWriter:
     def _count_change(self, error: HastewardError, name: str, *, partly_stored: bool) -> None:
         """Count an attempt that a schema change has spoiled, and restart the whole dump if necessary.
 
-        The last attempt accepts whatever pg_dump gives, so that one busy table does not cost all other tables
-        their backup. That needs a restart, because it is flagged in the snapshot's tags, which precede the
-        first byte. So does an attempt whose output is already `partly_stored`.
+        The last attempt accepts whatever pg_dump gives, so that one busy table does not prevent the backup.
+
+        A restart is needed in two cases. The failed output may be `partly_stored` already. Or the last
+        attempt comes next: the snapshot's tags must say so, and they are set before the first byte is stored.
         """
         # Restarting the whole dump is expensive, so it uses up half of the attempts.
         self._changes[name] += _ATTEMPTS // 2 if partly_stored else 1
@@ -261,11 +270,12 @@ class DatabaseWriter:
     def _dump_in_snapshot(self, rows: Sequence[Row]) -> _DumpedDatabase:
         """Dump the first database in `rows`, and read its catalog in the same snapshot.
 
-        The following dumps are started ahead while all databases are small, because a dump holds its locks
-        while it waits for its turn.
+        To save time, the dumps of the next databases are started too. A dump holds its locks while it waits
+        for its turn, so it starts early only if its database and all before it in `rows` are small.
         """
 
         def may_wait(row: Row) -> bool:
+            """Return whether a database's dump may overlap with others: it is small and gets two sessions."""
             return (row["bytes"] or 0) <= _SMALL_DATABASE_BYTES and row["datname"] not in self._one_session
 
         for row in (rows[0], *takewhile(may_wait, rows)):
@@ -330,7 +340,11 @@ class DatabaseWriter:
         self._running[name] = stack, stack.enter_context(download)
 
     def _receive(self, name: str) -> tuple[list[str], bytes]:
-        """Store the output of a started dump. Return its spans, and the catalog data that follows it."""
+        """Store the output of the pg_dump that was started for the database `name`.
+
+        Return its spans, which tell a parallel restore where to cut the dump, and the results of the catalog
+        queries, which follow the dump in the same stream.
+        """
         stack, started = self._running.pop(name)
         recorder = SpanRecorder()
         appendix = bytearray()
@@ -361,8 +375,9 @@ class DatabaseWriter:
         ownership = parse_ownership(dumped.catalog)
         counts = dumped.catalog["counts"]
         if source.in_recovery:
-            # The counts leave out the sequences of extensions.
+            # The counts leave out the sequences of extensions, so any extension may have some.
             self._write_sequences(name, may_exist=bool(counts["sequences"] or ownership.extensions))
+        # `rights_sql` takes an object that only one of its two arguments lists as possibly missing.
         owners = parse_owners(dumped.before["owners"]) if dumped.before else ownership.owners
         if _PUBLIC not in ownership.owners:
             # a dropped "public" exists again in a new database and must not stay with the loading role
@@ -374,7 +389,11 @@ class DatabaseWriter:
     def _manifest_entry(
         self, row: Row, dumped: _DumpedDatabase, ownership: Ownership, *, roles: set[str]
     ) -> dict[str, Any]:
-        """Return the manifest entry of a dumped database, and warn about what its dump lacks."""
+        """Return the manifest entry of a dumped database, and warn about what its dump lacks.
+
+        `roles` are the roles that its restore needs. `dumped.before` is set only if the catalog could not be
+        read in the dump's snapshot, and was read before and after the dump instead.
+        """
         name = str(row["datname"])
         counts = dumped.catalog["counts"]
         if dumped.before and dumped.before["counts"] != counts:
@@ -386,8 +405,10 @@ class DatabaseWriter:
         entry["sizes"] = printable(dumped.catalog["sizes"])
         entry["roles"] = printable(sorted(roles))
         if "incomplete" in row:
-            # pg_dump does not see the CHECK constraints that the load had postponed.
+            # An interrupted restore left this database. Its counts would not match the dump, because pg_dump
+            # does not see the CHECK constraints that the load had postponed.
             entry |= {"incomplete": True, "counts": None}
+        # Spans only speed up a restore, so they are left out when the manifest has no more room for them.
         size = len(ascii(dumped.spans))
         if dumped.spans and size <= self._span_bytes_left:
             entry["spans"] = dumped.spans

@@ -81,6 +81,7 @@ def dump_command(
     if statements:
         psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", conninfo(name)]
         shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _CHECK_CHANGES]
+        # The password comes twice: for the shell to pass to pg_dump, and as `login.feed` for psql.
         feed += f"{login.password}\n{login.feed}{_catalog_script(login, statements, without_rows)}"
     else:
         shell = [f'{_WITHOUT_ROWS}exec "$@"', "sh"]

@@ -33,9 +33,11 @@ _LAG_BYTES = 64 * 1024 * 1024
 
 
 def closed_database_gap(row: Mapping[str, Any], expected: Expected) -> Gap | None:
-    """Return a gap for a database that allows no connections, if the user owns it or it is `expected`.
+    """Return a gap for a database that allows no connections, if it should have been in the backup.
 
-    A database that a restore has named, or whose DROP has begun, is never a gap.
+    It should if the login owns it, unless it is a template or internal to a managed service. It also should
+    if `expected` lists it as part of the last backup. A restore's temporary or kept database is never a gap,
+    nor is a database whose DROP has begun.
     """
     name = str(row["datname"])
     if has_our_name(name, row["comment"]) or row["datconnlimit"] == DROPPING_CONNECTION_LIMIT:
@@ -82,9 +84,10 @@ def staleness(replay: Mapping[str, Any]) -> Iterator[Gap]:
     The age of the data alone proves nothing, because the primary may be idle.
     """
     since = f"its data is of {replay['time']} UTC"
-    overdue = replay["age"] - replay["delay"]
+    overdue = replay["age"] - replay["delay"]  # seconds beyond the configured delay
     if replay["delay"] > LAG_SECONDS:
         yield stale("delay", f"the standby delays its replay by {replay['delay']} s")
+    # A standby that gets its WAL from an archive need not stream, as long as its data is recent.
     if not replay["streams"] and (not replay["archive"] or overdue > ARCHIVE_SECONDS):
         yield stale("source", f"the standby does not stream, and {since}", "connect it to its primary")
     elif overdue > LAG_SECONDS and replay["paused"] and replay["backlog"] > 0:

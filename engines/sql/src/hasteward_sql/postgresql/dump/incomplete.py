@@ -49,7 +49,7 @@ def unmarked(row: Mapping[str, Any], record: RestoreRecord, server_globals: Serv
         "owner": owner,
         "grants": grants,
         "comment": None if marked_loading(row["comment"]) else row["comment"],
-        "datconnlimit": row["datconnlimit"] or -1,
+        "datconnlimit": row["datconnlimit"] or -1,  # the load's limit of 0 becomes "no limit"
         "settings": settings,
     }
 
@@ -60,9 +60,10 @@ def _replace_role(grant: Mapping[str, Any], *, old: str, new: str) -> dict[str, 
 
 
 def without_load_role(section: bytes, row: Mapping[str, Any]) -> bytes:
-    """Return the section ``rights``; in an incomplete database, its owner replaces the loading role.
+    """Return the SQL for a database's owners and privileges, with its owner in place of a loading role.
 
-    The loading role is not dumped, so a restore could not give it any object.
+    Only a database that an interrupted restore left "incomplete" names such a temporary role. The role is not
+    dumped, so a later restore could not give it any object.
     """
     if "incomplete" not in row:
         return section

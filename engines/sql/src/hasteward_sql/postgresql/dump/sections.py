@@ -92,7 +92,10 @@ def tablespaces_sql(tablespaces: Sequence[Row]) -> bytes:
 
 
 def sequences_sql(positions: Sequence[tuple[str, str, int]]) -> bytes:
-    """Return SQL that sets each sequence to its value on the primary, skipping those that do not exist."""
+    """Return SQL that sets each sequence to its value on the primary, skipping those that do not exist.
+
+    It corrects the dump of a standby. Each of `positions` is a schema, a name and a value.
+    """
     if not positions:
         return b"-- no sequence was used\n\n"
     rows = ",\n  ".join(f"({literal(schema)}, {literal(name)}, {value})" for schema, name, value in positions)

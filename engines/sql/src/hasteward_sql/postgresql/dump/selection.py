@@ -178,7 +178,11 @@ def select(
 def report_closed(
     context: EngineContext, found: ServerGlobals, choice: Choice, expected: gaps.Expected = tuple
 ) -> None:
-    """Emit a gap for each database of the user that cannot be dumped."""
+    """Report a gap in the backup for each of the user's databases that allows no connections.
+
+    `choice.excluded` are the databases that cannot be dumped. `expected` returns the databases of the last
+    backup, which count whoever owns them.
+    """
     for row in found.databases:
         if row["datname"] not in choice.excluded:
             continue
@@ -210,7 +214,7 @@ def require_not_swapped(context: EngineContext, login: Login, found: ServerGloba
 
     `found` holds the catalogs from before the dump, which would no longer describe the dumped content.
     """
-    if tuple(query(context, login, f"SELECT to_json({RECORDS})")) == found.records:
+    if tuple(query(context, login, f"SELECT to_json({RECORDS})")) == found.records:  # no restore since then
         return
     current = read_databases(context, login)
     for row in found.databases:
@@ -229,8 +233,9 @@ def _limit_to_readable(
     """Return `choice` without the databases that a non-superuser cannot read completely.
 
     If the login owns such a database, or the user has named it, Refused is raised instead: a backup must not
-    lose a database because somebody has added a table. Any other is a gap if it was backed up before, or if
-    grants show that it should be. Another tenant's database is only mentioned in a warning.
+    lose a database because somebody has added a table. Otherwise it is reported as a gap if the last backup
+    had it (`expected`), or if the login has been granted a part of it or pg_read_all_data. Any other database
+    is taken for another tenant's, and only mentioned in a warning.
     """
     readable = []
     unseen = ["the passwords of roles"]
@@ -296,7 +301,8 @@ def _read_access(
 ) -> dict[str, Any] | None:
     """Return what the login cannot read in the database `name`, or None if pg_hba.conf rejects it.
 
-    Row security is ignored for tables whose rows are excluded by `patterns`.
+    Objects are "denied" by privileges, "secured" by row security, or "hidden", so that pg_dump skips them.
+    Row security is ignored for tables whose rows the `patterns` of ``--exclude-table-data`` exclude.
     """
     try:
         access, tables = query_all(context, login, (_ACCESS_SQL, _TABLES), database=name, seconds=_SECONDS)

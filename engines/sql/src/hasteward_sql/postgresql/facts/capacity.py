@@ -37,7 +37,8 @@ def parse_memory(text: str) -> int | None:
 def producer_limit(free: int | None) -> int:
     """Return the address space limit for pg_dump, which is half of the `free` memory.
 
-    Returns 0, for no limit, if the free memory is unknown or below 256 MiB.
+    pg_dump shares the server's container, where an OOM kill would stop the server. Returns 0, for no limit,
+    if the free memory is unknown or below 256 MiB.
     """
     return free // 2 if free is not None and free >= _LIMIT_FROM else 0
 

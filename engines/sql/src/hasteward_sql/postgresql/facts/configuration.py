@@ -69,7 +69,11 @@ def settings_like_source(recorded: object, extensions: Collection[str], free: in
 
 
 def _bounded_locks(recorded: str) -> int:
-    """Return the source's max_locks_per_transaction within our bounds; the minimum if it is no number."""
+    """Return max_locks_per_transaction for a scratch server: the source's value, within bounds.
+
+    A load in one transaction needs many locks, and the manifest is not trusted. A value that is no number
+    gives the minimum.
+    """
     locks = int(recorded) if re.fullmatch("[0-9]{1,9}", recorded) else 0
     return min(max(locks, _LEAST_LOCKS), _MOST_LOCKS)
 

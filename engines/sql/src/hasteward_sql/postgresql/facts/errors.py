@@ -73,14 +73,20 @@ def is_constraint_violation(message: str) -> bool:
 
 
 def without_values(state: str, message: str) -> str:
-    """Return why an object cannot be created. A `message` that may quote a row is left out."""
+    """Return the server's error with its SQLSTATE, in a form that reveals no data from rows.
+
+    The `message` is kept only for the classes of `state` whose messages name nothing but objects.
+    """
     if message and state.startswith(WITHOUT_VALUES):
         return f"{message} (SQLSTATE {state})"
     return f"it fails with SQLSTATE {state}"
 
 
 def reason_in(output: str) -> str:
-    """Return the server's error in psql's `output` without values; the whole `output` if it has none."""
+    """Return the last server error in psql's `output`, without text that may quote a row's data.
+
+    If `output` has no SQLSTATE, it is returned whole.
+    """
     state = sqlstate(output)
     if not state:
         return output

@@ -120,12 +120,16 @@ def shown(name: Name) -> str:
 
 
 def _matches(pattern: str, name: Sequence[str]) -> bool:
-    """Return whether `pattern` matches (database, schema, table). A shorter pattern matches the last
-    parts.
+    """Return whether a wildcard `pattern` matches `name`, which is (database, schema, table).
+
+    Parts are compared from the right, so ``log_*`` matches such tables in every schema and database.
     """
     return all(map(fnmatchcase, reversed(name), reversed(pattern.split("."))))
 
 
 def _is_one_line(name: Name) -> bool:
-    """Return whether the name has no line break. The appended dot reveals a line break at its end."""
+    """Return whether a table's name has no line break, so that it fits a list with one name per line.
+
+    The appended dot makes `splitlines` notice a line break at the very end.
+    """
     return len(f"{name[0]}.{name[1]}.".splitlines()) == 1

@@ -70,12 +70,7 @@ class Definitions:
 
 
 class DumpInventory(LineInventory):
-    """Reads a dump as a stream, and computes a digest for each object and for the rows of each table.
-
-    `superuser` is the bootstrap superuser of the dumped server. Inventories that are compared share
-    `columns`. They can also share `blocks`, so that the rows in a block are hashed only once. The properties
-    of `incomplete` databases stem from an interrupted load, and are not compared.
-    """
+    """Reads a dump as a stream, and computes a digest for each object and for the rows of each table."""
 
     def __init__(
         self,
@@ -84,6 +79,13 @@ class DumpInventory(LineInventory):
         columns: Columns | None = None,
         incomplete: Collection[str] = (),
     ) -> None:
+        """Start an empty inventory.
+
+        Inventories that are compared must share `columns`, so that they hash rows in the same column order.
+        They can also share `blocks`, a cache of the digests of rows. Two things are not compared: the
+        bootstrap `superuser`, whom a restore does not change, and the properties of the `incomplete`
+        databases, which stem from an interrupted load.
+        """
         super().__init__()
         #: by database
         self.definitions: dict[str, Definitions] = {}
@@ -193,7 +195,8 @@ class DumpInventory(LineInventory):
     def _read_object_lines(self, lines: bytes) -> None:
         """Pass `lines`, which hold no rows, to the reader of the current object.
 
-        A ``SET default_...`` affects later definitions, so it is added to their script even from data parts.
+        Only definitions go into the script that recreates the database without data. But a line such as ``SET
+        default_tablespace`` affects later definitions, so it is copied from other objects too.
         """
         self._read(lines)
         if self._read not in {self._read_definition, self._read_properties}:
@@ -243,7 +246,10 @@ class DumpInventory(LineInventory):
         self._thing.digest += sum(hash(line.replace(_LIBC, b"")) for line in _significant_lines(lines))
 
     def _read_sequence_value(self, lines: bytes) -> None:
-        """Hash a sequence's ``setval`` line, and keep it in case the primary's value follows later."""
+        """Add a sequence's ``setval`` line to its digest, and remember the line.
+
+        The dump of a standby has the primary's value in a later section, and the digest is then recomputed.
+        """
         for line in _significant_lines(lines):
             self._thing.digest += hash(line)
             self._sequences[self._sequence] = (self._thing, line)
@@ -267,9 +273,12 @@ class DumpInventory(LineInventory):
                 self._defined.script += b"SELECT pg_catalog.lo_create(%s\n" % arguments
 
     def _read_around_rows(self, lines: bytes) -> None:
-        """Hash the lines around a table's COPY, and note if the rows are loaded via the partition root."""
+        """Hash any unexpected lines before and after a table's COPY, so that they are compared too.
+
+        Also note pg_dump's comment that a partition's rows are loaded via its root: they count for the root.
+        """
         self._via_root |= _VIA_ROOT in lines
-        # rows in a form that is not known here must not pass unseen
+        # Such lines could be rows in a form that is not known here.
         for line in _significant_lines(lines):
             if not line.startswith(_VIA_ROOT):
                 self._named(self._name).digest += hash(line)
@@ -321,7 +330,11 @@ class DumpInventory(LineInventory):
         return data[end + len(_END) :]
 
     def _hash_block(self, data: bytes) -> None:
-        """Add whole rows to the digest and the row count; `data` lacks the line break after the last row."""
+        """Add whole rows to the digest and the row count; `data` lacks the line break after the last row.
+
+        The rows' hashes are summed, so their order does not matter. The sum is cached, because the dump that
+        this dump is compared with usually has the same block.
+        """
         if self._reordered is not None:
             data = b"\n".join(map(self._in_first_order, data.split(b"\n")))
         key = hash(data)
@@ -336,7 +349,10 @@ class DumpInventory(LineInventory):
         self._thing.rows = (self._thing.rows or 0) + row_count
 
     def _in_first_order(self, row: bytes) -> bytes:
-        """Return `row` with its values in the column order in which the table was first seen."""
+        """Return `row` with its values in the column order of the first dump that had this table.
+
+        A restore can change the order of inherited columns, which must not count as a difference.
+        """
         try:
             return b"\t".join(self._reordered(row.split(b"\t"))) if self._reordered else row
         except IndexError:

@@ -59,9 +59,13 @@ class Swap:
 
     run: str
     job: str
+    #: whether the run was an undo
     undo: bool
+    #: false if the replaced databases are to be dropped
     keep: bool
+    #: the names under which the replaced databases are kept
     kept: tuple[str, ...]
+    #: the OID of each restored database that replaced none, by name
     free: Mapping[str, int] = field(default_factory=dict)
 
 
@@ -176,17 +180,18 @@ class RestoreRecord:
         return json.dumps({"role": "added", **mark, "whole": whole, "rows_of": rows_of})
 
     def with_swap(self, swap: Swap) -> RestoreRecord:
-        """Return the record with `swap` added, forgetting the oldest swaps beyond the limit.
+        """Return the record with `swap` added, so that an undo can find the databases that it has added.
 
-        A swap that keeps a database is not added, because the mark on that database records it.
+        The oldest swaps beyond the limit are forgotten. A swap that has replaced a database is not added,
+        because the mark on the kept database records it.
         """
         return self if swap.kept else replace(self, copies=(*self.copies, swap)[-_REMEMBERED:])
 
     def with_table(self, new: AddedTable) -> RestoreRecord:
         """Return the record with the table `new` added, forgetting the oldest tables beyond the limit.
 
-        A table that is still being loaded, or is kept under one of our names, is never forgotten, because
-        nothing else lists it.
+        A table that is still being loaded (its `oid` is 0), or that is kept for an undo, is never forgotten,
+        because nothing else lists it.
         """
         tables = (*self.tables, new)
         older = tables[:-_REMEMBERED]
@@ -219,10 +224,10 @@ def marked_loading(comment: str | None) -> bool:
 
 
 def loading_mark(name: str, comment: str | None, owner: str, owner_comment: str | None = None) -> str | None:
-    """Return the mark of a database whose load has not finished, or None for any other database.
+    """Return the JSON mark of a database that a restore has not finished loading; None for any other.
 
-    A person may have overwritten the mark with a comment. The mark is then rebuilt from the loading role, as
-    long as that role is the `owner`.
+    The mark is the database's `comment`, which a person may have overwritten. If a loading role is still the
+    `owner`, the mark is rebuilt, with the run that the role's own comment names.
     """
     if marked_loading(comment):
         return comment
@@ -234,7 +239,9 @@ def loading_mark(name: str, comment: str | None, owner: str, owner_comment: str 
 def has_our_name(name: str, comment: str | None) -> bool:
     """Return whether a restore, and not the user, has chosen the name of this database.
 
-    Besides its prefixes, a restore may borrow the name of an extension's test database while it loads.
+    Such a name usually has one of our prefixes. But pg_cron can be created only in its configured database or
+    in "contrib_regression", so a restore borrows that name during the load. The mark in `comment` then names
+    another database as the final one.
     """
     is_loading_test_database = name in TEST_DATABASE.values() and marked_loading(comment)
     is_borrowed = is_loading_test_database and read_mark(comment)["database"] != name

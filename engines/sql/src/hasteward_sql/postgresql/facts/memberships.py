@@ -15,10 +15,10 @@ _CHECKED_FROM = 16
 def grants_in_order(
     grants: Sequence[Row], owner: str, *, what: str = "role", whom: str = "member", on: str = "admin"
 ) -> list[Row]:
-    """Order grants so that each grantor has received the grant option before (PostgreSQL 16 checks).
+    """Order grants so that each comes after the grant that entitles its grantor (PostgreSQL 16 checks).
 
-    The `owner` needs no grant option. `what`, `whom` and `on` are the keys of a row for the granted object,
-    the grantee and the grant option.
+    The `owner` may always grant. `what`, `whom` and `on` are the keys under which a row has the granted
+    object, the grantee and the grant option.
     """
     ordered: list[Row] = []
     remaining = list(grants)
@@ -60,8 +60,8 @@ def grant_sql(row: Row) -> str:
 def grant_or_fallback(row: Row, major: int) -> str:
     """Return SQL that grants a role membership on a server of version `major`.
 
-    If the original grantor may not grant it there, the superuser grants it. Up to PostgreSQL 15 the grantor
-    was not checked, so a newer server does not try the grantor from such a source.
+    The original grantor is tried first, and the superuser if the server refuses that. A source before
+    PostgreSQL 16 ("inherit" is None) did not check grantors, so on 16 or newer its grantor is not even tried.
     """
     by_superuser = grant_sql({**row, "grantor": None})
     if not row["grantor"] or (row["inherit"] is None and major >= _CHECKED_FROM):

@@ -32,7 +32,7 @@ class ObjectName:
 
     @property
     def relation(self) -> ObjectName:
-        """The name without the table. The index of a key has the name of its constraint."""
+        """The name without its table. For a key constraint, this names the index that the key creates."""
         return ObjectName(self.schema, self.name)
 
     def __bytes__(self) -> bytes:
@@ -95,7 +95,10 @@ def created_object(statement: bytes) -> OptionalObject | None:
 
 
 def altered_objects(statement: bytes) -> list[ObjectName]:
-    """Return the objects to which `statement` merely adds something, such as a comment; tables too."""
+    """Return the objects, tables included, to which `statement` only adds something, such as a comment.
+
+    If a restore skips or postpones such an object, it must do the same with this statement.
+    """
     matches = (pattern.match(statement) for pattern in _ADDITIONS)
     return [_name_in(match) for match in matches if match]
 

@@ -100,8 +100,9 @@ def parse_ownership(answers: Mapping[str, Any]) -> Ownership:
 def rights_sql(before: Mapping[Key, str], after: Ownership) -> bytes:
     """Return the section that sets all owners and privileges after the loading role has created the content.
 
-    An object that existed `before` and after the dump is certainly in it. Statements for any other object
-    tolerate that it is missing. Event triggers are disabled, so none fires for these statements.
+    `before` has the owners that were read before the dump, and `after` what was read after it. An object in
+    both is certainly in the dump. Statements for any other object tolerate that it is missing. Event triggers
+    are disabled, so none fires for these statements.
     """
     lines: list[str] = []
     owners = {**before, **after.owners}
@@ -126,10 +127,11 @@ def _section(lines: Sequence[str]) -> bytes:
 
 
 def normalized_rights(section: bytes) -> bytes:
-    """Return the section ``rights`` in the form that a restore replays, whichever release wrote it.
+    """Return a dump's SQL for owners and privileges as a restore replays it, whichever release wrote it.
 
-    Schemas come first, and a grant whose grantor lost the grant option is issued by the owner. A section with
-    line breaks in names is left unchanged, because its statements cannot be told apart.
+    Owners come first, and then the privileges on schemas, which other grantors need. A grant whose grantor
+    lost the grant option is issued by the owner. A section with line breaks in names is left unchanged,
+    because its statements cannot be told apart.
     """
     text = decoded(section)
     header = "\n".join([_TITLE, set_encoding(text), *_HEAD]) + "\n"
@@ -148,7 +150,10 @@ def normalized_rights(section: bytes) -> bytes:
 
 
 def _with_fallback(line: str) -> str:
-    """Wrap a GRANT by another grantor so that the owner issues it if that grantor is not allowed to."""
+    """Wrap a GRANT that runs as its original grantor, so that the owner grants it if that is denied.
+
+    Any line that does not begin with SET LOCAL SESSION AUTHORIZATION is returned unchanged.
+    """
     match = _BY_OTHER.match(line)
     if match is None:
         return line
@@ -181,7 +186,7 @@ def privileges_sql(grants: Sequence[Row], target: str, owner: str) -> Iterator[s
 
 
 def privileges_in_order(grants: Sequence[Row], owner: str) -> list[Row]:
-    """Order privileges so that each grantor has received the grant option before."""
+    """Order grants so that each comes after the grant that gives its grantor the grant option."""
     return grants_in_order(grants, owner, what="privilege", whom="grantee", on="grantable")
 
 

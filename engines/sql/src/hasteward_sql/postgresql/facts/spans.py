@@ -111,7 +111,7 @@ def stages(spans: Sequence[Span]) -> Iterator[tuple[SpanKind, list[Span]]]:
     """Yield groups of consecutive spans, each with its kind. The groups are loaded one after the other.
 
     Table data of any size forms a group of the kind `ROWS`. Settings do not interrupt a group of keys or
-    indexes.
+    indexes. Other settings, and foreign keys, belong to a `SERIAL` group, which is loaded in order.
     """
     current_stage = SpanKind.SERIAL
     group: list[Span] = []
@@ -181,7 +181,10 @@ class SpanRecorder:
         return spans if work_of(spans) >= SESSION_WORK else []
 
     def _measure_rows(self, rows: bytes) -> None:
-        """Add a chunk of rows to the size of the current COPY, and track the longest unfinished row."""
+        """Add a chunk of rows to the size of the current COPY, and track the longest row that spans chunks.
+
+        A table with a huge row cannot be cut into blocks. Rows without a recognised COPY end the recording.
+        """
         self._has_given_up |= self._copy is None
         self._data_bytes += len(rows)
         last_newline = rows.rfind(b"\n")
@@ -200,7 +203,8 @@ class SpanRecorder:
             return
         table, length = self._copy
         data_bytes = self._data_bytes
-        # The tables of extensions may have triggers and foreign keys already. A block holds whole rows.
+        # A table that is not in `_sizes` comes from an extension, and may have triggers and foreign keys
+        # already. A huge row would not fit into the blocks that the sessions are given.
         if self._in_order or table not in self._sizes or self._longest_row_bytes > BLOCK + _MIB:
             self._add(SpanKind.SERIAL, length + data_bytes, _STATEMENT_WORK)
         elif data_bytes < 2 * BLOCK:
@@ -265,7 +269,10 @@ class SpanRecorder:
         return table in self._sizes and table not in self._partitioned
 
     def _table_to_validate_later(self, text: bytes) -> bytes:
-        """Return the table if `text` adds a foreign key worth validating in another session, else b""."""
+        """Return the table if `text` adds a foreign key worth validating in another session, else b"".
+
+        The table must be large. Neither end of the key may be partitioned or come from an extension.
+        """
         match = FOREIGN_KEY.match(text)
         if match is None or text.endswith((b" NOT VALID;\n", b" NOT ENFORCED;\n")):
             return b""
@@ -275,7 +282,10 @@ class SpanRecorder:
         return table if are_plain and is_large else b""
 
     def _add_validation_point(self) -> None:
-        """Mark the point at which the postponed foreign keys must be valid, if there are any."""
+        """Add an empty span at which a restore must have validated the preceding foreign keys.
+
+        It is needed only after keys whose validation is left to other sessions.
+        """
         if self._unvalidated:
             self._unvalidated = False
             self._add(SpanKind.VALID, 0, 0)
@@ -285,13 +295,20 @@ class SpanRecorder:
         return _STATEMENT_WORK + self._sizes.get(table, 0) // _INDEX_SHARE
 
     def _add_index(self, kind: SpanKind, length: int, table: bytes) -> None:
-        """Record an index or a key. It joins the previous span unless that exceeds one session's work."""
+        """Record a statement of `length` bytes that creates an index or a key on `table`.
+
+        Small indexes share a span, until their estimated work is enough for a session of its own.
+        """
         work = self._index_work(table)
         fits_previous = bool(self._spans) and self._spans[-1].work + work <= SESSION_WORK
         self._add(kind, length, work, table, joins=fits_previous)
 
     def _add(self, kind: SpanKind, length: int, work: int, table: bytes = b"", *, joins: bool = True) -> None:
-        """Extend the last span if it has the same kind and `joins` allows it. Otherwise start a new span."""
+        """Record the dump's next `length` bytes, whose load has the extra cost `work`.
+
+        They extend the last span if it has the same kind and `joins` allows it. Otherwise they start a new
+        span, labelled with `table`.
+        """
         if joins and self._spans and self._spans[-1].kind is kind:
             last = self._spans[-1]
             last.length += length

@@ -55,7 +55,7 @@ class Splitter:
         data = bytes(chunk)
         start = 0
         while start < len(data):
-            if self._rows_tail:
+            if self._rows_tail:  # within the rows of a COPY
                 end = self._end_of_rows(data, start)
                 yield Part.ROWS, data[start:end]
             else:
@@ -159,7 +159,10 @@ def is_unfinished(statement: bytes) -> bool:
 
 
 def calls_function(sql: bytes) -> bool:
-    """Whether `sql` calls a function or an operator that is not the server's own."""
+    """Return whether `sql` calls a function or operator that is not built in.
+
+    pg_dump writes only these with their schema.
+    """
     return bool(CALL.search(masked(sql)))
 
 

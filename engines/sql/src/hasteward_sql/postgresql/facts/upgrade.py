@@ -40,10 +40,11 @@ class Upgrade:
         return comparable
 
     def rights(self, section: bytes, tag: str) -> bytes:
-        """Adapt the section ``rights`` to a newer target version.
+        """Adapt a dump's SQL for owners and privileges to a newer target version.
 
-        The schema "public" stays as open as it was. A privilege on an object that the target lacks prints a
-        message with `tag`, which `lost_privileges` finds.
+        Since PostgreSQL 15, not every role may create objects in "public", so that is granted if the source
+        allowed it. Statements that silently skip a missing object now print a message that begins with `tag`,
+        so that the restore can warn about the lost privilege.
         """
         if self.source == self.target:
             return section
@@ -54,11 +55,18 @@ class Upgrade:
 
 
 def lost_privileges(output: str, tag: str) -> list[str]:
-    """Return the distinct messages in `output` about objects with privileges that the target server lacks."""
+    """Return why privileges could not be restored in a newer version, each reason once.
+
+    The SQL from `Upgrade.rights` prints them into psql's `output`: ``TAG lacks: function f() does not
+    exist``.
+    """
     return list(dict.fromkeys(re.findall(f"{tag} lacks: (.*)", output)))
 
 
 def _has_initial_public(section: bytes) -> bool:
-    """Whether the source has the schema "public" with the privileges of initdb, which no section lists."""
+    """Return whether the source's schema "public" exists and still has the privileges that initdb gave it.
+
+    `section` sets the owner of every schema, but has a REVOKE ALL only where the privileges were changed.
+    """
     exists = b"\nALTER SCHEMA public OWNER TO " in section
     return exists and b"REVOKE ALL ON SCHEMA public FROM " not in section

@@ -34,7 +34,10 @@ class LoadedTable:
 
 
 def alter(context: EngineContext, server: Server, table: LoadedTable, change: bytes) -> None:
-    """Run one ALTER TABLE, which may take any time."""
+    """Run ALTER TABLE with the clause `change` on a loaded table, in the session settings of a dump.
+
+    Building an index may take any time, so a long silence of the client is no error.
+    """
     sql = b"ALTER TABLE %b %b %b;\n" % (encoded(identifier(table.name)), change, STATEMENT_TAG.encode())
     what = f"the keys of {table.live}.{table.name}"
     context.check_lease()
@@ -42,7 +45,10 @@ def alter(context: EngineContext, server: Server, table: LoadedTable, change: by
 
 
 def add_each(context: EngineContext, server: Server, table: LoadedTable, clauses: Iterable[bytes]) -> None:
-    """Add the clauses. A rejected clause is skipped if the restore allows that, and raises otherwise."""
+    """Add indexes or constraints to a table one at a time, to learn which of them the server rejects.
+
+    A rejected clause is skipped if the restore allows that. Otherwise an error names it.
+    """
     for clause in clauses:
         try:
             alter(context, server, table, b"ADD " + clause)

@@ -62,7 +62,8 @@ def check_empty(schemas: Mapping[str, Schema], names: Iterable[str]) -> None:
 def marked_sql(context: EngineContext, schemas: Mapping[str, Schema], name: str, options: str) -> list[str]:
     """Return the statements that create a schema, or alter an empty one, and mark it as being loaded.
 
-    The mark records whether the restore created the schema, because only then may a failed run drop it.
+    `schemas` are the server's schemas, and `options` is SQL such as ``CHARACTER SET ...``. The mark "made"
+    records whether the restore created the schema, because only then may a failed run drop it.
     """
     check_empty(schemas, [name])
     existing = schemas.get(name)
@@ -110,7 +111,10 @@ def publish(
 
 
 def make_live(context: EngineContext, server: Server, names: Sequence[str]) -> None:
-    """Make these schemas live: one transaction marks them complete, then their markers are dropped."""
+    """Declare the restored schemas `names` complete, by dropping the tables that mark them as loading.
+
+    One transaction first records that all are complete, so that after a crash the next run finishes the rest.
+    """
     if not names:
         return
     context.check_lease()
@@ -130,7 +134,7 @@ def abandon_schema(context: EngineContext, server: Server, schema: Schema) -> No
     """
     name = schema.name
     marks = read_marks(context, server, name)
-    if mark_text(marks, "run") not in {context.run.id, ""}:
+    if mark_text(marks, "run") not in {context.run.id, ""}:  # the mark of another run
         return
     if not schema.empty:
         way_out = f"set it aside with `hasteward undo {context.run.id}`"

@@ -72,7 +72,10 @@ class SchemaLoader:
     rejected: dict[str, Rejection | None] = field(default_factory=dict)
 
     def whole(self, chunks: Chunks, *, known: str) -> None:
-        """Schedule the load of a whole section in one session. `known` is its digest, as in `upload`."""
+        """Schedule the load of a whole section in one session.
+
+        `known` is the digest of `chunks`, which saves computing it again, or "" if it is not known.
+        """
         with self._start_workers(
             partial(self._load_serially, b"", known=known), f"tables of {self.name}"
         ) as feed:
@@ -126,7 +129,7 @@ class SchemaLoader:
         self._schedule_keys(awaiting_indexes)
 
     def then(self, work: Callable[[], object], name: str = "") -> None:
-        """Schedule `work` to run after everything that was scheduled for this schema so far."""
+        """Schedule `work` after all work scheduled for this schema so far. `name` labels it in reports."""
         self.last = [self.workers.start(work, after=self.last, name=name)]
 
     def _display_name(self, table: SplitDefinition) -> str:
@@ -134,7 +137,10 @@ class SchemaLoader:
 
     @contextlib.contextmanager
     def _start_workers(self, work: Callable[[Feed], None], name: str, count: int = 1) -> Iterator[Feed]:
-        """Schedule `count` workers that run `work` on one shared feed, and yield the feed to be filled."""
+        """Schedule `count` workers that run `work` on one shared queue, and yield that feed to be filled.
+
+        They start after the schema's earlier work, and its later work waits for them.
+        """
         with self.workers.feed() as feed:
             self.last = [
                 self.workers.start(partial(work, feed), after=self.last, name=name) for _ in range(count)
@@ -148,7 +154,10 @@ class SchemaLoader:
             self.workers.advance(len(block), sent=len(block))
 
     def _load_serially(self, settings: bytes, feed: Feed, *, known: str = "", short: bool = False) -> None:
-        """Send `settings` and then all of `feed` through one session, changed by `adapt`."""
+        """Send the dump's SET statements `settings` and then `feed` through `adapt` into one session.
+
+        `known` is the digest of the data, if known. `short` says that the data fits into memory.
+        """
         header = [settings] if settings else []
         chunks = self.adapt(chain(header, self._with_progress(feed)))
         self._load_unless_rejected(chunks, known=known, short=short)
@@ -169,6 +178,7 @@ class SchemaLoader:
             failed_block = bisect_left(last_lines, int(line[1]))
             schema = list(names)[failed_block]
             if rejection := rejection_in(error):
+                # The session has ended for all its schemas, so all are recorded to be loaded again.
                 self.rejected = dict.fromkeys(names) | {schema: rejection}
                 if self.server.omissions.allowed:
                     return
@@ -201,7 +211,10 @@ class SchemaLoader:
             deque(chunks, maxlen=0)
 
     def _load(self, chunks: Chunks, *, known: str = "", short: bool = False) -> None:
-        """Send `chunks` through one session, and explain an error that points to max_allowed_packet."""
+        """Send `chunks` through one session, and explain an error that points to max_allowed_packet.
+
+        `known` is the digest of `chunks`, if known. `short` says that they fit into memory.
+        """
         what = f"the tables of {self.name}"
         try:
             self.server.load(self.context, chunks, what=what, schema=self.schema, known=known, short=short)

@@ -122,10 +122,12 @@ class Salvage:
         """Load every table of `schema` again, one at a time, skipping the keys that the server rejects.
 
         Even the finished tables are reloaded, because no digest proves what a failed session has received.
-        `read` returns the dump from its beginning. `rejection` is None if another schema ended the session.
+        `read` returns the dump from its beginning. `rejection` is the error that ended the first load, or
+        None if it was about another schema in the same session.
         """
         retries: dict[str, _Form] = {}
         for dumped, progress in self._with_progress(schema, read()):
+            # The table whose rows were rejected would fail again, so it starts with only its primary key.
             suspected = progress is _Progress.LAST and rejection is not None and rejection.of_rows
             self._reload_table(schema, dumped, _Form.PRIMARY_KEY if suspected else _Form.WHOLE, retries)
         while retries:
@@ -187,8 +189,10 @@ class Salvage:
     def _reload_table(
         self, schema: str, dumped: _DumpedTable, form: _Form, retries: dict[str, _Form]
     ) -> None:
-        """Drop, create and fill one table. If its rows are rejected, put a form with fewer keys in
-        `retries`.
+        """Drop a table, create it with only the keys that `form` allows, fill it, and add the other keys.
+
+        If its rows are rejected, a form with fewer keys is put into `retries`. The rows can be read only
+        once, so the caller has to read the dump again for the next attempt.
         """
         table = self._loaded_table(schema, dumped.name)
         self._drop(table)
@@ -212,7 +216,10 @@ class Salvage:
         self._foreign_keys = [(child, clause) for child, clause in self._foreign_keys if child != table]
 
     def _create(self, table: LoadedTable, dumped: _DumpedTable, form: _Form) -> _Form:
-        """Create the table in `form`, or with fewer keys if that is rejected. Return the form that worked."""
+        """Create the empty table with the keys that `form` allows: all, only the primary key, or none.
+
+        If the server rejects that, the next smaller form is tried. Return the form that worked.
+        """
         if form is not _Form.WHOLE:
             self._postpone_incoming_keys(table)
         definition, _ = dumped.split(form)
@@ -258,5 +265,6 @@ class Salvage:
             self.context.reporter.emit(Warned("restore.left_out", text))
 
     def _send(self, table: LoadedTable, chunks: Chunks) -> None:
+        """Run a part of the dump in the table's schema, in a new session."""
         self.context.check_lease()
         self.server.load(self.context, chunks, what=f"table {table.live}.{table.name}", schema=table.schema)

@@ -81,7 +81,7 @@ class RestoreItem:
     live: Schema
     rewrite: Rewrite | None = None
     table: str = ""
-    #: set if the table comes back under its own name
+    #: the table's triggers, foreign keys and grants; set if a dropped table comes back under its own name
     belongings: TableAttachments | None = None
     barriers: WriteBarriers | None = None
     #: whether the table exists, and gets the loaded rows
@@ -90,21 +90,21 @@ class RestoreItem:
 
 @dataclass(slots=True)
 class LoadState:
-    """Progress of the load: messages, and the created accounts with their default roles.
-
-    `definitions` holds stored programs and views by live schema, for schemas that replace nothing;
-    they are kept in memory because no later run completes such a schema. `plain` is set when the client
-    rejects the first line of the dump (the sandbox command) or the dump selects its schema; such lines are
-    then left out. `switched_off` has a line for each event that may have been on.
-    """
+    """What a load has to create besides tables, and what it collects for the rest of the restore."""
 
     #: the accounts and the remote servers to create
     accounts: Collection[str]
     servers: Collection[str]
+    #: for each schema, a line that says what was verified
     checks: list[str] = field(default_factory=list)
+    #: the created accounts, with their default roles
     made: dict[str, str] = field(default_factory=dict)
+    #: Stored programs and views by live schema, for schemas that replace nothing. They are kept in memory,
+    #: because no later run completes such a schema.
     definitions: dict[str, dict[str, bytes]] = field(default_factory=dict)
+    #: whether to leave out the dump's sandbox command, and its statements that select a schema
     plain: bool = False
+    #: by schema and name, how to enable each disabled event that may have been on
     switched_off: dict[tuple[str, str], str] = field(default_factory=dict)
 
 
@@ -117,8 +117,8 @@ def load(
 ) -> None:
     """Load the accounts and `items` of a snapshot, then check the loaded tables against the manifest.
 
-    If the client rejects the sandbox command, or the dump selects a schema, the load starts again without
-    those lines.
+    `loading` names the accounts to create, and receives the results. If the client rejects the dump's first
+    line (MariaDB's sandbox command), or the dump selects a schema, the load starts again without those lines.
     """
     open_journal(context, server, loading.accounts)
     try:
@@ -129,6 +129,7 @@ def load(
         remove_loaded(context, server, items)
         loading.plain = True
         _load_sections(context, server, source, items, loading)
+    # Foreign keys into other schemas wait in the marker table until the swap is done.
     for item in items:
         if deferred := _deferred_keys(source, item):
             names = item.names
@@ -233,8 +234,9 @@ class _Loader:
     source: RestoreSource
     workers: Workers
     spans: Mapping[str, Sequence[Span]]
+    #: whether to leave out the dump's sandbox command, and its statements that select a schema
     plain: bool
-    #: only in these schemas may sessions be ended
+    #: the schemas that this load has set up; a stopped load kills sessions only in these
     created: set[str]
     #: the schemas that the server had before
     existing: Collection[str]
@@ -246,7 +248,11 @@ class _Loader:
     last_exclusive: SchemaLoader | None = None
 
     def load_tables(self, item: RestoreItem, section: Section, chunks: SectionBytes) -> None:
-        """Create a schema and start loading its tables. Small schemas are batched until `flush`."""
+        """Create a schema and start loading its tables. Small schemas are batched until `flush`.
+
+        A schema that may depend on other schemas is loaded while no other is. A dump with `spans` (large
+        tables) is cut into pieces; any other goes through one session.
+        """
         exclusive = not stands_alone(self.source.manifest, item.name, item.entry)
         adapters = _adapters(self.server, self.source, item, plain=self.plain)
         adapt = partial(_apply_adapters, adapters)
@@ -272,6 +278,7 @@ class _Loader:
         """Start loading the small schemas that are waiting, together in one session."""
         waiting, self.waiting = self.waiting, []
         if waiting:
+            # The waiting data is adapted already, so `iter` serves as a filter that changes nothing.
             pieces = self._begin([item for item, _ in waiting], iter, exclusive=False)
             pieces.together([(item.names.live, item.names.new, data) for item, data in waiting])
 
@@ -313,7 +320,8 @@ class _Loader:
     ) -> SchemaLoader:
         """Schedule the creation of the schemas of `items`, and return the `SchemaLoader` that will load them.
 
-        An `exclusive` load waits for all earlier loads, and all later loads wait for it.
+        `adapt` edits the dump on its way to the server. An `exclusive` load waits for all earlier loads, and
+        all later loads wait for it.
         """
         wait_for = []
         for earlier in self.begun:
@@ -350,6 +358,7 @@ def _require_closed(server: Server, item: RestoreItem) -> None:
 
     The second load drops the tables of the first, and would lose those writes.
     """
+    # No barriers are planned where no application writes: under a temporary name, or in a scratch server.
     if item.barriers is None or item.barriers.closes_schema:
         return
     schema = item.names.live
@@ -374,6 +383,7 @@ def _running_loader(
     """Yield a loader with running workers, and wait at the end of the block until all tables are loaded.
 
     If the server rejects an object, the error names it; if skipping is allowed, its schema is loaded again.
+    With `plain`, the dump loses its sandbox command and the statements that select a schema.
     """
     loader = _build_loader(context, server, source, items, plain=plain)
     try:
@@ -395,7 +405,11 @@ def _build_loader(
     *,
     plain: bool,
 ) -> _Loader:
-    """Return a loader with as many workers as the server has capacity for, if the work can be divided."""
+    """Return a loader with as many workers as the server has capacity for, if the work can be divided.
+
+    It can if there are several schemas, or `spans` (large tables). With `plain`, the dump loses its sandbox
+    command and the statements that select a schema.
+    """
     is_divisible = len(items) > 1 or any(item.entry.get("spans") and not item.table for item in items)
     room = (
         read_load_capacity(context, server)
@@ -427,10 +441,12 @@ def _build_loader(
 def _choose_spans(
     server: Server, manifest: Manifest, items: Sequence[RestoreItem], room: LoadCapacity
 ) -> dict[str, list[Span]]:
-    """Choose the parts of each schema's dump that are loaded separately: in parallel, or with late indexes.
+    """Return, by schema, the large tables whose rows are loaded in parallel or before their indexes.
 
-    Indexes are built after the rows as far as there is disk space to sort them. In Galera they never are,
-    because the whole cluster accepts no write while an index is built.
+    A span locates such a table in the dump; with ``indexes=0``, the table has its indexes from the start.
+    Indexes are built after the rows only while there is disk space to sort them, and not in a schema with
+    foreign keys to or from other schemas. In Galera they never are, because the whole cluster accepts no
+    write while an index is built.
     """
     chosen: dict[str, list[Span]] = {}
     space = None if server.galera else room.sort_space
@@ -490,14 +506,21 @@ def _create_sql(context: EngineContext, item: RestoreItem, schemas: Mapping[str,
 
 
 def _deferred_keys(source: RestoreSource, item: RestoreItem) -> list[CrossSchemaKey]:
-    """Return the item's foreign keys into other schemas that are added only after its swap, if it has one."""
+    """Return the item's foreign keys into other schemas, which are added only after the swap.
+
+    Until then they would block changes to live rows. The list is empty if no schema is swapped: for a missing
+    or empty schema, and for a single table.
+    """
     return [] if item.names.fresh or item.table else crossings_of(source.manifest, item.name)
 
 
 def _adapters(
     server: Server, source: RestoreSource, item: RestoreItem, *, plain: bool
 ) -> list[Callable[[Chunks], Chunks]]:
-    """Return the filters that change an item's dump on its way to the server, in the order to apply them."""
+    """Return the filters that change an item's dump on its way to the server, in the order to apply them.
+
+    `plain` removes the dump's first line, MariaDB's sandbox command, which some clients reject.
+    """
     steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
     if item.belongings:
         steps.append(partial(item.belongings.find_incoming, table=(item.name, item.table)))
@@ -528,7 +551,11 @@ def _apply_adapters(adapters: Sequence[Callable[[Chunks], Chunks]], chunks: Chun
 
 
 def _definition_editor(server: Server, item: RestoreItem) -> Callable[[bytes], bytes] | None:
-    """Return the function that edits CREATE TABLE for a single table or a renamed schema, or None."""
+    """Return the function that edits each CREATE TABLE of `item`, or None if no edit is needed.
+
+    A dropped table loses its foreign keys until it is live. Any other single table is detached from other
+    tables for good. In a renamed schema of MariaDB, defaults must use the sequences of the copy.
+    """
     if item.belongings:
         return item.belongings.take_from
     if item.table:

@@ -1,4 +1,4 @@
-"""Decides which tables of missing or empty schemas need `barriers` while they are restored."""
+"""Decides which tables of missing or empty schemas must reject writes while they are restored."""
 
 from __future__ import annotations
 

@@ -27,7 +27,10 @@ _NO_ROWS = ("mrg_myisam", "federated", "spider")
 
 
 def check_new_name(server: Server, schemas: Mapping[str, Schema], item: RestoreItem, name: str) -> None:
-    """Raise InvalidInput unless the schema or table of `item` can get `name` and replace nothing unasked."""
+    """Raise InvalidInput if `name`, which the restored schema or table is to get, is invalid or taken.
+
+    `schemas` are the server's schemas.
+    """
     has_valid_characters = all("\0" < character <= "\uffff" for character in name)
     if len(name) > NAME_CHARACTERS or name.endswith(" ") or not has_valid_characters:
         raise InvalidInput(
@@ -48,7 +51,11 @@ def check_new_name(server: Server, schemas: Mapping[str, Schema], item: RestoreI
 
 
 def _check_new_table(server: Server, live: Schema | None, item: RestoreItem, name: str) -> None:
-    """Raise InvalidInput if the schema is missing, `name` is taken, or the table has no rows of its own."""
+    """Raise InvalidInput if the table of `item` cannot be restored as `name` into the schema `live`.
+
+    The schema must exist, and the name must be free unless that table's rows are to be replaced. The table
+    must also hold its own rows, which a MERGE or FEDERATED table does not.
+    """
     if live is None:
         raise InvalidInput(
             f"there is no schema {item.name} in {server.where} to restore the table into",
@@ -101,7 +108,10 @@ def local_counterparts(
 
 
 def rewrite_of(server: Server, manifest: Manifest, item: RestoreItem, twins: Mapping[User, User]) -> Rewrite:
-    """Return the rewrite for a copy's programs and views: new schema name, local definers, events off."""
+    """Return the rewrite for a copy's programs and views: new schema name, local definers, events off.
+
+    `twins` maps accounts of the original cluster to the local accounts that replace them as definers.
+    """
     renamed = local_names(server, [item.name]) != [item.names.live]
     return Rewrite(
         old=item.name if renamed else "",
@@ -116,7 +126,10 @@ def rewrite_of(server: Server, manifest: Manifest, item: RestoreItem, twins: Map
 def copy_notes(
     manifest: Manifest, items: Sequence[RestoreItem], options: RestoreOptions, twins: Mapping[User, User]
 ) -> list[str]:
-    """Return the notes for the plan that say how a copy differs from the original."""
+    """Return the notes for the plan that say how a copy differs from the original.
+
+    `twins` maps accounts of the original cluster to the local accounts that take their place.
+    """
     if options.table and options.rename:
         return ["the table comes without its triggers, foreign keys and defaults from sequences"]
     notes = [

@@ -107,8 +107,8 @@ def _check_incoming_functions(
 ) -> None:
     """Raise Refused if the binary log forbids creating a function of the snapshot, even for a superuser.
 
-    The server would refuse it only after the long load. This check reads the dump, so where the live schema
-    has routines, `check_functions` judges by these routines instead.
+    The server would refuse it only after the long load. To save a read of the dump, schemas that have live
+    routines are skipped: `check_functions` checks those routines instead.
     """
     keys = [
         f"programs:{item.name}"
@@ -119,7 +119,7 @@ def _check_incoming_functions(
         return
     undeclared = []
     for section, chunks in source.read(keys):
-        for program in list(statements(b"".join(map(bytes, chunks))))[1:]:
+        for program in list(statements(b"".join(map(bytes, chunks))))[1:]:  # after the dump's header
             kind, name = program.title()
             if kind == "function" and _DECLARING.isdisjoint(program.tokens):
                 undeclared.append(f"{section.name}.{name}")
@@ -133,9 +133,10 @@ def _check_incoming_functions(
 
 
 def key_notes(context: EngineContext, server: Server, schemas: Collection[str]) -> list[str]:
-    """Name the privileges that the foreign keys from and to `schemas` need, and the user seems to lack.
+    """Return a note with the GRANTs that the user seems to lack for foreign keys from and to `schemas`.
 
-    They are no reason to refuse: a grant on one table may cover them, and the snapshot may have other keys.
+    It is not a refusal, because it judges by the live keys and by grants on whole schemas. The snapshot may
+    have other keys, and a grant on one table may be enough.
     """
     if not server.privileges.lacks(["ALTER", "REFERENCES"]):
         return []
@@ -174,7 +175,10 @@ def needed_to_replace(server: Server, schema: Schema) -> list[str]:
 
 
 def _object_kinds(item: RestoreItem) -> list[str]:
-    """Return the kinds of objects besides tables that `item` restores. An uncounted kind is included."""
+    """Return the kinds of objects besides tables that `item` restores, such as "views" or "triggers".
+
+    If the manifest has no count for a kind, the snapshot is assumed to have such objects.
+    """
     if item.table:
         return ["triggers"] if item.belongings and item.belongings.triggers else []
     counts = item.entry.get("counts") or {}
@@ -193,12 +197,13 @@ def check_swap(
     """Raise Refused if the user cannot swap the `replaced` schemas. Return notes for the plan.
 
     `ours` are the temporary and kept schemas of the swap. The user must be able to create the `incoming`
-    programs and views, and also the live ones, in case the swap is reverted.
+    programs and views, and also the live ones, in case the swap is reverted. With `force`, a user who cannot
+    name other definers becomes the definer instead.
     """
     if server.privileges.unlimited:
         return []
     check_each_schema(server, {schema.name: needed_to_replace(server, schema) for schema in replaced})
-    # a view is created there to try a definer
+    # CREATE VIEW, because the swap tests each definer by creating a view in our schema
     check_schema_privileges(server, [*TABLE_PRIVILEGES, "CREATE VIEW"], filter(is_ours, ours))
     check_routines(context, server, replaced)
     notes = _visibility_notes(server) if replaced else []

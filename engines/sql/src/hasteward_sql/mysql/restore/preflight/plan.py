@@ -183,7 +183,10 @@ def _check_destination(
     *,
     grouped: bool,
 ) -> list[str]:
-    """Raise unless the server suits the snapshot, is writable, is idle and has space. Return plan notes."""
+    """Raise unless the server suits the snapshot, is writable, runs no other restore and has space.
+
+    Return notes for the plan. `entries` are the schemas to restore, and `grouped` means a Galera member.
+    """
     check_server(server, manifest, options)
     check_role(context, server, force=options.force, grouped=grouped)
     check_takes_writes(context, server)
@@ -224,7 +227,9 @@ def _with_rewrites(
 ) -> tuple[tuple[RestoreItem, ...], list[str]]:
     """Return `items` with the changes that their programs and views need, and notes for the plan.
 
-    A copy must not act as the original. In an ordinary restore, events must get the right status.
+    A copy gets its own schema name, local definers and disabled events, so that it does not act as the
+    original. In an ordinary restore, each event is enabled or disabled as the snapshot or the live event
+    says. Otherwise, in a scratch server or for a single table, nothing is rewritten.
     """
     if options.is_copy:
         copies = [replace(item, rewrite=rewrite_of(server, manifest, item, accounts.twins)) for item in items]
@@ -241,7 +246,10 @@ def _with_rewrites(
 
 
 def _reversal_notes(server: Server, clearable: Sequence[SwapNames]) -> list[str]:
-    """Return the plan's notes on what a failure sets aside, and on an undo that will not be recorded."""
+    """Return the plan's notes on what happens after a failure, and on whether the restore can be undone.
+
+    `clearable` are the missing or empty schemas whose content a failed restore would move to a kept schema.
+    """
     notes = []
     if clearable:
         schemas = some_of([names.live for names in clearable])
@@ -258,7 +266,8 @@ def _needed_remote_servers(
 ) -> Sequence[str]:
     """Return the snapshot's remote servers (CREATE SERVER) that must exist after this restore.
 
-    They are not created without need, because a remote server holds a password of the other cluster.
+    A remote server holds a password, so it is not created without need. The result is empty for a single
+    table, and for a copy or recovery of named schemas whose tables all hold their own rows.
     """
     if options.table:
         return ()
@@ -288,9 +297,10 @@ def preview(
     *,
     schemas: Sequence[str],
 ) -> Plan:
-    """Check and plan the restore of a snapshot that a point-in-time recovery has yet to make from `source`.
+    """Check and plan the last step of a point-in-time recovery: the restore of `schemas` into `server`.
 
-    This covers the parts of `prepare` that do not depend on the snapshot's content.
+    The recovery has yet to make the snapshot for that step, from the backup `source`. So this covers only the
+    parts of `prepare` that do not depend on the snapshot's content.
     """
     check_role(context, server, force=options.force)
     check_takes_writes(context, server)
@@ -351,9 +361,7 @@ def _locked_schemas(items: Sequence[RestoreItem], options: RestoreOptions) -> li
 
 
 def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:
-    """Raise Refused if the tables, triggers or functions of these live schemas could not be kept for an
-    undo.
-    """
+    """Raise Refused if an undo could not bring back these live schemas' triggers, functions or tables."""
     check_ignored(server, (schema for schema in replaced if schema.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, replaced)
@@ -362,9 +370,10 @@ def _check_replaceable(context: EngineContext, server: Server, replaced: Sequenc
 def _with_events(
     manifest: Manifest, item: RestoreItem, live: EventStates, twins: Mapping[User, User]
 ) -> RestoreItem:
-    """Return `item` with a rewrite that sets the status of its events, and replaces definers by `twins`.
+    """Return `item` with a rewrite that enables or disables each of its events, and replaces definers.
 
-    If the snapshot does not record whether an event was enabled, the event gets the status of the live event.
+    If the snapshot does not record whether an event was enabled, it gets the status of the `live` event.
+    `twins` maps definers from another cluster to the local accounts that take their place.
     """
     if not (twins or may_have_events(item.entry)):
         return item
@@ -374,9 +383,10 @@ def _with_events(
 
 
 def _can_set_aside(server: Server, names: SwapNames, followers: ReplicaFilters) -> bool:
-    """Return whether a missing or empty schema can be set aside if the restore fails while filling it.
+    """Return whether a failed restore could move what it has loaded into the kept schema `names.old`.
 
-    That takes privileges on the kept schema, and no replication filter may affect the move.
+    This applies only to a schema that was missing or empty (`fresh`), and not in a scratch server. It takes
+    privileges on the kept schema, and no replication filter may affect the move.
     """
     hindered = server.privileges.lacks(TABLE_PRIVILEGES, names.old) or followers.blocking(
         [names.live, names.old]
@@ -404,8 +414,7 @@ def _build_items(
     *,
     in_place: bool,
 ) -> tuple[RestoreItem, ...]:
-    """Return an `RestoreItem` for each schema to restore, with the names to load it under and to keep the old
-    data in.
+    """Return a `RestoreItem` for each schema to restore, with its live, temporary and kept names.
 
     `schemas` are the server's schemas. With `in_place`, a missing or empty schema is loaded under its own
     name. Raise if the name for a copy is taken, or if there is no space to replace a table's rows.
@@ -445,8 +454,10 @@ def _as_row_replacement(item: RestoreItem) -> RestoreItem:
 def _check_space_for_rows(
     context: EngineContext, server: Server, item: RestoreItem, options: RestoreOptions
 ) -> None:
-    """Check the disk space for replacing rows: the restored rows are written twice, and the live rows
-    once.
+    """Raise Refused unless there is disk space to replace the rows of a live table.
+
+    The restored rows are written twice: into a temporary schema, and from there into the table. The live rows
+    are copied once, into the kept schema.
     """
     (name,) = local_names(server, [item.table])
     needed = 2 * item.entry["bytes"] + item.live.sizes[name]

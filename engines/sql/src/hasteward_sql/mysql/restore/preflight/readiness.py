@@ -47,7 +47,10 @@ def _warning(text: str, remedy: str = "") -> Check:
 
 
 def _warnings(context: EngineContext, server: Server, *, grouped: bool) -> Iterator[Check]:
-    """Yield a warning for each check that would refuse a restore, and for what a restore would leave out."""
+    """Yield a warning for each check that would refuse a restore, and for what a restore would leave out.
+
+    The live schemas stand in for their backup. `grouped` means that the server is a member of a Galera group.
+    """
     selection = context.share.selection
     visible = read_schemas(context, server)
     names = selection.databases or [name for name in visible if selection.holds(name) and not is_ours(name)]
@@ -71,7 +74,7 @@ def _warnings(context: EngineContext, server: Server, *, grouped: bool) -> Itera
 
 
 def _check_server(context: EngineContext, server: Server, *, grouped: bool) -> None:
-    """Raise Refused if the server is read-only or a replica."""
+    """Raise Refused if the server is read-only or a replica. A Galera member passes only with `grouped`."""
     check_takes_writes(context, server)
     check_primary(context, server, force=False, grouped=grouped)
 

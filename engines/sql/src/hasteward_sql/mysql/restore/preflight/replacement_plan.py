@@ -27,7 +27,10 @@ from hasteward_sql.mysql.restore.table.row_replacement.statements import may_loc
 
 
 def plan_restore(context: EngineContext, server: Server, item: RestoreItem, *, keep_old: bool) -> Plan:
-    """Check that the rows of a live table can be replaced, and return the plan's steps after the load."""
+    """Check that the rows of a live table can be replaced, and return the plan for what follows the load.
+
+    With `keep_old`, the replaced rows are kept for an undo.
+    """
     (name,) = local_names(server, [item.table])
     table = read_table(context, server, (item.names.live, name))
     if item.entry.get("without_rows"):
@@ -107,10 +110,11 @@ def _check_privileges(context: EngineContext, server: Server, table: ReplacedTab
     check_schema_privileges(server, [*TABLE_PRIVILEGES, "TRIGGER"], [table.schema.name])
     check_schema_privileges(server, [*TABLE_PRIVILEGES, "UPDATE", "TRIGGER"], [old])
     closed = table.tables_to_close(server)
-    if closed:
+    if closed:  # these tables get triggers that block the application's writes
         check_schema_privileges(server, ["TRIGGER"], [schema for schema, _ in closed])
         check_logged_programs(context, server, {"trigger"})
     check_system_users(context, server, set(definers_in(table.triggers)))
+    # No schema is swapped: this only checks that the user can create the table's triggers again.
     notes = check_swap(context, server, [], ours=[], incoming=[table.triggers], force=True)
     if server.privileges.lacks(["SELECT"]):
         notes.append(f"foreign keys from schemas that {server.user} cannot see are not checked")

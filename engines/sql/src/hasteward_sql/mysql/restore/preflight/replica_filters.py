@@ -93,7 +93,7 @@ def _blocks(setting: str, value: str, schema: str) -> bool:
     match filter_kind:
         case "do_db":
             return schema not in rules
-        case "do_table":
+        case "do_table":  # only the listed tables pass, never a whole schema
             return True
         case "wild_do_table":
             return not any(
@@ -108,7 +108,11 @@ def _blocks(setting: str, value: str, schema: str) -> bool:
 def read_replica_filters(
     context: EngineContext, server: Server, replicas: Sequence[Server]
 ) -> ReplicaFilters:
-    """Read the filters of the server's binary log, and of the `replicas` that the caller can reach."""
+    """Read the filters of the server's binary log, and of the `replicas` that the caller can reach.
+
+    Filters that cannot be read are listed as `unseen`. A server with a binary log may have replicas that are
+    not known here, so their filters always are.
+    """
     filters = {}
     unseen = []
     connected = False

@@ -103,7 +103,11 @@ def _describe_connections(connections: Sequence[BlockingConnection]) -> str:
 
 
 def blocker_notes(context: EngineContext, server: Server, schemas: Collection[str]) -> list[str]:
-    """Return a note for a plan if connections would keep tables of `schemas` from being moved right now."""
+    """Return a note for a plan if connections would keep tables of `schemas` from being moved right now.
+
+    Only idle or slow connections count. If the server does not tell who holds locks, the note names those
+    with an open transaction that have selected one of `schemas`, or no schema.
+    """
     if not schemas or server.galera:  # Galera aborts the transactions that are in the way
         return []
     lingering = [
@@ -126,7 +130,10 @@ def is_blocked(error: HastewardError) -> bool:
 
 
 def longest_attempt(context: EngineContext) -> int:
-    """Return the seconds for which one statement may wait for a lock."""
+    """Return the most seconds that one statement may wait for a lock.
+
+    It is a fraction of the run's lock timeout, because the application's statements queue behind ours.
+    """
     return max(1, round(context.tuning.lock_seconds / _ATTEMPT_DIVISOR))
 
 
@@ -139,13 +146,14 @@ def session_sql(context: EngineContext, seconds: int = 0) -> str:
 
 
 class LockRetry:
-    """Paces the attempts to lock tables of `schemas`. `seconds` is how long the next attempt may wait.
-
-    The attempts go on for the run's lock timeout, or for as long as the run has already worked, because
-    giving up wastes the whole load.
-    """
+    """Paces the attempts to lock tables of `schemas`. `seconds` is how long the next attempt may wait."""
 
     def __init__(self, context: EngineContext, server: Server, schemas: Collection[str]) -> None:
+        """Set the time for all attempts. `schemas` are searched for the connections that block an attempt.
+
+        Giving up wastes the load. So a run that has already worked for longer than its lock timeout may wait
+        as long as it has worked, up to a limit.
+        """
         self.seconds = 1
         self.schemas = set(schemas)
         self._context = context
@@ -198,7 +206,11 @@ class LockRetry:
                 return
 
     def _read_blockers(self) -> tuple[list[BlockingConnection], str]:
-        """Return the connections that were in the way of the last attempt, and a sentence about them."""
+        """Return the connections that blocked the last attempt, and a sentence about them for the user.
+
+        If the server does not tell who holds the locks, all connections that are busy or in a transaction are
+        returned. If there are none, the sentence names idle connections that may use our schemas.
+        """
         context = self._context
         server = self._server
         if server.privileges.lacks(["PROCESS"]):

@@ -37,7 +37,7 @@ def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
 
     Raise if the snapshot lacks such a schema or any of its sections.
     """
-    # an earlier version takes the record of restores for a schema of a user
+    # An older hasteward backs up RECORD, our own schema with the history of restores, like a user's schema.
     available = [name for name in catalog_of(manifest).get("schemas", {}) if name != RECORD]
     unknown = [name for name in databases if name not in available]
     if unknown:
@@ -83,7 +83,8 @@ def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, SchemaE
         return entries
     ((schema, entry),) = entries.items()
     check_table(manifest, schema, table)
-    # only the largest tables have a size, and none in old manifests
+    # Only the largest tables have a size, so the smallest size is an upper bound for any other table.
+    # Old manifests have only the size of the schema.
     sizes = entry.get("sizes") or {"": entry.get("bytes") or 0}
     # which sequences a dropped table uses is known only when it is loaded
     sequences = [] if options.rename else entry.get("sequences", [])
@@ -174,7 +175,10 @@ def check_primary(context: EngineContext, server: Server, *, force: bool, groupe
 
 
 def check_role(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
-    """Raise Refused if the server is not a writable primary, or prepared XA transactions may hold tables."""
+    """Raise Refused if the server is not a writable primary, or prepared XA transactions may hold tables.
+
+    `force` admits a replica or a read-only server, and `grouped` admits a Galera member.
+    """
     check_primary(context, server, force=force, grouped=grouped)
     if server.flavour is Flavour.MYSQL and server.privileges.lacks(["XA_RECOVER_ADMIN"]):
         return  # a prepared transaction that the user cannot list makes the swap time out
@@ -269,7 +273,8 @@ def check_space(
 ) -> list[str]:
     """Raise Refused unless the data directory has room for the restored schemas beside the live schemas.
 
-    If the free space cannot be read, return a note for the plan; for a local server that takes --force.
+    If the free space cannot be read, return a note for the plan. For a server that is reached without an
+    address, the directory should be readable, so that takes --force.
     """
     needed = round(sum(int(entry.get("bytes") or 0) for entry in entries.values()) * _SPACE_FACTOR)
     if server.address.remote:

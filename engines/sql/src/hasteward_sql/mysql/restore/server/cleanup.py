@@ -32,7 +32,8 @@ from hasteward_sql.mysql.restore.server.placeholders import drop_placeholders
 def leftover_steps(survey: Survey, restored: Collection[str] = ()) -> list[Step]:
     """Return the plan's steps for cleaning up after interrupted runs, as `finish_interrupted` will do.
 
-    Leftovers of the server's other clusters are spared, unless they concern the schemas `restored`.
+    Several configured clusters can share one server. Leftovers of the others are spared, unless they concern
+    the schemas that are being `restored` now.
     """
     spared = survey.of_other_clusters(restored)
     steps = []
@@ -65,8 +66,9 @@ def survey_again(context: EngineContext, server: Server, planned: Survey) -> Sur
 def drop_ours(context: EngineContext, server: Server, name: str) -> None:
     """Drop a schema that a restore has created. No other function drops a schema that has tables.
 
-    A schema that was being loaded takes its unused new accounts and its parked table with it. A kept schema
-    first loses its marks: MariaDB drops tables one by one, and an undo must not take the rest for complete.
+    For a schema that was being loaded, also drop the unused accounts that its run created, and the table that
+    the run left in the live schema under a temporary name. A kept schema first loses its marks: MariaDB drops
+    tables one by one, and after a crash an undo must not mistake the remaining tables for all.
     """
     if not is_ours(name):
         raise ValueError(name)
@@ -87,10 +89,11 @@ def drop_ours(context: EngineContext, server: Server, name: str) -> None:
 def remove_leftovers(
     context: EngineContext, server: Server, schemas: Mapping[str, Schema], spared: Collection[str] = ()
 ) -> list[str]:
-    """Clean up after interrupted runs, and return messages about it. No swap may be half done.
+    """Clean up after interrupted runs, and return messages about it.
 
-    Placeholders, half-loaded temporary schemas and unneeded empty kept schemas are dropped. A schema that was
-    completely restored under its own name is made live. `spared` schemas only lose their placeholders.
+    The caller must first finish or revert all half-done swaps. Placeholder sequences, half-loaded temporary
+    schemas and unneeded empty kept schemas are dropped. A schema that was completely restored under its own
+    name is made live. The `spared` schemas belong to other clusters, and only lose their placeholders.
     """
     messages = []
     for name, schema in schemas.items():

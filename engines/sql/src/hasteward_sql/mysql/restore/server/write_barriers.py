@@ -45,7 +45,7 @@ _ALTERABLE = {b"InnoDB", b"MyISAM", b"Aria", b"MEMORY"}
 
 
 def barrier_name(table: str) -> str:
-    """Return a name for the barrier of a table that is unique in its schema, and short."""
+    """Return the name for what blocks writes to a table. A hash keeps it short and unique in the schema."""
     return BARRIER_PREFIX + hashlib.sha256(encoded(table)).hexdigest()[:12]
 
 
@@ -73,15 +73,18 @@ def close_parked_sql(schema: str, table: str, parked: str) -> list[str]:
 
 
 def _live_triggers(table: str) -> dict[str, str]:
-    """Return the names of the triggers that block writes to a live table, by event.
+    """Return the names of the triggers that block writes while a live table's rows are replaced, by event.
 
-    They have a suffix, because the table may also have the barrier of an incomplete schema.
+    The suffix keeps them apart from the barrier triggers that an unfinished load may have left on the table.
     """
     return {event: f"{_trigger_name(table, event)}_rows" for event in _EVENTS}
 
 
 def close_live_sql(schema: str, table: str) -> bytes:
-    """Return the script that closes a live table for all sessions but those with `PASS_BARRIERS`."""
+    """Return the script whose triggers reject writes to a live table while its rows are replaced.
+
+    Our own sessions get through by running `PASS_BARRIERS`.
+    """
     triggers = ""
     for event, name in _live_triggers(table).items():
         triggers += f"CREATE TRIGGER {name} BEFORE {event} ON {identifier(table)}"
@@ -90,15 +93,16 @@ def close_live_sql(schema: str, table: str) -> bytes:
 
 
 def open_live_sql(schema: str, table: str) -> list[str]:
-    """Return the statements that revert `close_live_sql`. Safe to repeat."""
+    """Return the statements that drop the write-blocking triggers of `close_live_sql`. Safe to repeat."""
     drops = [f"DROP TRIGGER IF EXISTS {name}" for name in _live_triggers(table).values()]
     return [use(schema), *drops]
 
 
 def closed_live_table(schema: Schema, table: str, *, fully: bool = False) -> str:
-    """Return the current name of `table` if it has triggers from `close_live_sql`, otherwise "".
+    """Return the current name of `table` if triggers of `close_live_sql` block its writes, otherwise "".
 
-    With `fully`, all three triggers must exist.
+    The name differs if somebody has renamed the table, because its triggers follow it. With `fully`, all
+    three triggers must exist.
     """
     present = [name for name in _live_triggers(table).values() if name in schema.trigger_tables]
     if not present or (fully and len(present) < len(_EVENTS)):
@@ -126,11 +130,14 @@ class WriteBarriers:
 
     @property
     def closes_schema(self) -> bool:
-        """Whether the application can add no row to the schema."""
+        """Whether the application can add no row: every table gets a barrier, of triggers or a check."""
         return self.every_table and (self.may_trigger or self._passes_checks)
 
     def added_to(self, chunks: Chunks) -> Iterator[bytes]:
-        """Return one session's part of a dump with barriers added, and the setting that lets it pass them."""
+        """Return one session's part of a dump, with barriers that keep other sessions from writing.
+
+        `PASS_BARRIERS` is inserted after the first statement, so that the loading session itself can write.
+        """
         has_sent_pass = False
 
         def change(unit: Unit) -> bytes:
@@ -159,6 +166,7 @@ class WriteBarriers:
         if server.lower_case:
             table = table.lower()
         gets_triggers = table in self.triggered or (self.every_table and self.may_trigger)
+        # Its sequence or AUTO_INCREMENT may have to be raised before the application draws from it.
         has_counter = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
         may_close = self._passes_checks or self.may_trigger
         if not (gets_triggers or self.closes_schema or (has_counter and may_close)):
@@ -192,7 +200,7 @@ def has_barrier_triggers(schema: Schema) -> bool:
 
 
 def remove_barriers(context: EngineContext, server: Server, schemas: Sequence[str]) -> None:
-    """Open all tables of these schemas for writes. Safe to repeat."""
+    """Drop the triggers and checks that blocked writes to `schemas` during a restore. Safe to repeat."""
     for schema in schemas:
         patience = LockRetry(context, server, [schema])
         if drops := _drop_sql(context, server, schema):

@@ -142,8 +142,9 @@ def swap(
 
 
 def _forward_move(names: SwapNames, programs: bytes = b"") -> SchemaMove:
-    """Return the move that brings the restored tables into the live schema, and the live tables into
-    `old`.
+    """Return the move that makes the restored tables live, and puts the live tables into `names.old`.
+
+    That schema also records the move. `programs` has the triggers of the restored tables.
     """
     return SchemaMove(names.live, names.new, names.old, names.old, programs)
 
@@ -155,10 +156,13 @@ def _prepare_all(
     rows: Mapping[str, str],
     made: set[str],
 ) -> tuple[dict[str, Schema], list[CrossSchemaKey]]:
-    """Prepare the `old` schema of every swap. Return all schemas, and the foreign keys between schemas.
+    """Create the schemas that will receive the replaced tables, with the extra marker `rows`.
 
-    This is repeated for each attempt, because others may have changed the schemas while the last attempt
-    waited. Missing live schemas are created and added to `made`, so that an undo drops them again.
+    Return all schemas, and the foreign keys between schemas. This is repeated for each attempt, because
+    others may have changed the schemas while the last attempt waited.
+
+    A missing live schema is created, and remembered in `made` across attempts. While it has no objects, it is
+    marked as "made", so that an undo drops it again.
     """
     schemas, crossings = read_all(context, server)
     for names in swaps:
@@ -174,8 +178,9 @@ def _prepare_all(
 def create_missing(
     context: EngineContext, server: Server, names: SwapNames, schemas: Mapping[str, Schema]
 ) -> Schema:
-    """Create and return a live schema that has been dropped meanwhile, so that tables can be moved into
-    it.
+    """Create and return a live schema that was dropped meanwhile, so that tables can move into it.
+
+    It gets the options of the schema `names.new` that the tables come from, if there is one.
     """
     options = schema_options_sql(schemas[names.new]) if names.new else ""
     context.check_lease()
@@ -198,7 +203,7 @@ def _prepare_old_schema(
     That is the live schema's programs, views, grants on routines and foreign keys across schemas, and the
     marker rows in `more`. The stage is written last, so a schema that has a stage is fully prepared.
     """
-    swapped = [other.live for other in swaps]
+    swapped = [other.live for other in swaps]  # all schemas that change in the same RENAME
     keys = read_keys(context, server, involving(crossings, names.live))
     programs, views = live_definitions(context, server, live)
     texts = {"new": names.new, "beside": json.dumps(swapped), _BACK: "", **more}
@@ -311,6 +316,7 @@ def revert_swaps(context: EngineContext, server: Server, swaps: Sequence[SwapNam
     try:
         schemas = read_schemas(context, server)
         begun = {names: read_marks(context, server, names.old) for names in swaps if names.old in schemas}
+        # FORWARD means that the RENAME has happened. Otherwise no table has moved.
         if any(choose_remedy(marks, schemas[names.old]) is Remedy.FORWARD for names, marks in begun.items()):
             _move_back(context, server, begun)
             begun = {names: read_marks(context, server, names.old) for names in begun}
@@ -326,7 +332,8 @@ def revert_swaps(context: EngineContext, server: Server, swaps: Sequence[SwapNam
 def _move_back(context: EngineContext, server: Server, begun: Mapping[SwapNames, _Marks]) -> None:
     """Move the original tables back into the live schemas, after a swap has failed past its RENAME.
 
-    The restored tables were live for a moment and may have taken writes, so they are moved to a kept schema.
+    `begun` has the marker rows of each swap's `old` schema. The restored tables were live for a moment and
+    may have taken writes, so they are moved to a kept schema.
     """
     context.check_lease()
     taken = set(
@@ -336,7 +343,7 @@ def _move_back(context: EngineContext, server: Server, begun: Mapping[SwapNames,
     statements = []
     for names, marks in begun.items():
         aside = names.new
-        if not aside.startswith(OLD_PREFIX):
+        if not aside.startswith(OLD_PREFIX):  # in an undo, the tables return to their kept schema
             aside = kept_name(context.run.job, names.live, taken, lower_case=bool(server.lower_case))
             taken.add(aside)
             statements += [f"CREATE DATABASE {identifier(aside)}", create_marker_sql(aside)]
@@ -444,8 +451,9 @@ def _revert_interrupted_swaps(
     context: EngineContext, server: Server, swaps: Mapping[SwapNames, _Marks], schemas: Mapping[str, Schema]
 ) -> None:
     """Clean up interrupted swaps whose original tables are live, and recreate programs that may be lost."""
-    # An empty "back" row means that the live schema was never changed. If the row is missing, the swap comes
-    # from a version that dropped the triggers before the RENAME.
+    # The marker row "back" is empty if the live schema was never changed. Programs may be lost if it is
+    # filled (the tables were swapped and moved back), or missing (an older hasteward, which dropped the
+    # triggers before the RENAME).
     changed = {
         names: marks for names, marks in swaps.items() if marks.get(_BACK) != b"" and names.live in schemas
     }

@@ -130,9 +130,10 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
     ]
     clean_up = _drop_schema_parts(kept.name, new)
 
-    if kept.made:
+    if kept.made:  # the run has added the table, so take it out
         triggers_and_keys = _read_triggers_and_keys(context, server, live_table)
         preparation += [set_mark_sql(new, part, body) for part, body in triggers_and_keys.items()]
+        # Triggers and keys are dropped under a temporary name, before the table leaves its schema.
         destination = (kept.live, parked_name(old)) if triggers_and_keys else (old, kept.table)
         move_out = _rename_sql((live_table, destination), *marker_moves)
         _run_script(context, server, _as_parts([*preparation, move_out]) + clean_up, [kept.live])
@@ -140,6 +141,7 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
             unpark_table(context, server, old, read_marks(context, server, old))
         return
 
+    # The run has removed the table, so put it back with the triggers and keys that were saved then.
     stored = read_marks(context, server, kept.name)
     keys = [encoded(ForeignKeyDefinition(*key).clause) for key in json.loads(stored.get(OWN_KEYS, b"[]"))]
     if OWN_KEYS in stored:
@@ -152,7 +154,11 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
 
 
 def _read_triggers_and_keys(context: EngineContext, server: Server, table: TableName) -> dict[str, bytes]:
-    """Return marker rows that save a live table's triggers and foreign keys, or {} if it has neither."""
+    """Return marker rows that save a live table's triggers and foreign keys, or {} if it has neither.
+
+    An undo drops them when it takes the table out of its schema, and they are needed to put it back. The row
+    `MOVING` tells the next run to finish an interrupted move.
+    """
     live, name = table
     schema = read_schemas(context, server, live)[live]
     programs = b""
@@ -175,7 +181,7 @@ def _move_in_parts(
     """Yield the script that moves a table into the live schema, with its keys, triggers and grants.
 
     The table gets its keys and triggers under a temporary name, so that no write can bypass them. The RENAME
-    to its final name also performs `marker_moves`.
+    to its final name also performs `marker_moves`, so that the record for an undo changes atomically with it.
     """
     source, (live, name) = move
     home, _ = source
@@ -205,7 +211,10 @@ def _move_in_parts(
 
 
 def _key_for_parked_table(clause: bytes, name: str, parked: str) -> bytes:
-    """Return a foreign key of table `name`, with a reference to itself changed to its `parked` name."""
+    """Return a foreign key clause of table `name`, for use while it has the temporary name `parked`.
+
+    Only a key that refers to the table itself changes: it must refer to `parked`.
+    """
     key = FOREIGN_KEY.match(clause)
     if key is None:
         return clause
@@ -283,7 +292,10 @@ def _attempt(
 
 
 def _from_line(parts: Sequence[_Part], line: int) -> Sequence[_Part]:
-    """Return the part that has this line of the script, and all later parts."""
+    """Return the parts that remain after an error in this `line` of the script, from the failed part on.
+
+    The result is empty if the script has no such line.
+    """
     for index, part in enumerate(parts):
         line -= part.sql.count(b"\n")
         if line <= 0:

@@ -103,7 +103,12 @@ def _drop_triggers_sql(schema: Schema, tables: Iterable[str]) -> list[str]:
 def _move_script(
     server: Server, move: SchemaMove, schemas: Mapping[str, Schema], *, park_all: bool
 ) -> _MoveScript:
-    """Build the SQL for one schema's swap. `park_all` also parks incoming tables without triggers."""
+    """Build the SQL for one schema's swap.
+
+    A table with triggers cannot change its schema. So the first RENAME only parks such tables under temporary
+    names. The `rest` drops the old triggers, moves the parked tables, and creates the new triggers.
+    `park_all` also parks incoming tables without triggers, which avoids clashes of constraint names.
+    """
     live = schemas[move.live]
     source = schemas[move.source] if move.source else _NO_SCHEMA
     programs = loadable(server, move.programs)
@@ -132,9 +137,10 @@ def _move_script(
 
 
 def _choose_parked(live: Schema, source: Schema, getting_triggers: set[str], *, park_all: bool) -> _Parking:
-    """Give temporary names to the `live` tables that have triggers and the `source` tables that get some.
+    """Choose temporary names for `live` tables that have triggers and `source` tables that will get some.
 
-    With `park_all`, every table of `source` gets a temporary name.
+    A table can change its schema only without triggers, and the temporary name keeps the application from
+    writing to it meanwhile. With `park_all`, the other tables of `source` get a temporary name too.
     """
     # A table that has triggers already cannot leave `source`. Unparked, it makes the first RENAME fail,
     # before anything has changed.
@@ -152,7 +158,10 @@ def _choose_parked(live: Schema, source: Schema, getting_triggers: set[str], *, 
 
 
 def _first_renames(move: SchemaMove, live: Schema, source: Schema, parking: _Parking) -> list[str]:
-    """Return the clauses of the atomic RENAME that swaps or parks every table and flips the swap flag."""
+    """Return the clauses of the atomic RENAME that swaps each table, or parks it under a temporary name.
+
+    The last clause renames a flag table, whose name shows after a crash whether the RENAME has happened.
+    """
     renames = [
         _rename_clause(live.name, name, move.target) for name in live.content if name not in parking.outgoing
     ]
@@ -209,9 +218,10 @@ def exchange(
 ) -> None:
     """Swap the tables of all `moves` in one script, whose first RENAME waits `seconds` for its locks.
 
-    If that RENAME fails because the name of a constraint is taken, it is tried again with all incoming tables
-    parked. Whether the script fails or not, the swap flags tell what has happened, and `finish_exchange` must
-    follow.
+    0 seconds means `longest_attempt`. `crossings` are the server's foreign keys between schemas. If the
+    RENAME fails because a constraint's name is taken, it is tried again with temporary names for all incoming
+    tables. Even after an error, the RENAME may have happened: the swap's flag table tells, and
+    `finish_exchange` must then follow.
     """
     probes = _lock_probes_sql({move.live for move in moves}, crossings)
     what = f"the swap of {', '.join(move.live for move in moves)}"
@@ -235,7 +245,8 @@ def exchange(
 def _lock_probes_sql(swapped: set[str], crossings: Iterable[CrossSchemaKey]) -> list[str]:
     """Return a no-op ALTER for each table of another schema that has a foreign key into a `swapped` schema.
 
-    It waits for the lock that `finish_exchange` needs to drop the key, while the swap can still be given up.
+    After the swap, that key has to be dropped, which needs a lock on its table. The ALTER tries this lock
+    beforehand, while the swap can still be given up.
     """
     children = {(key.schema, key.table) for key in crossings if key.target in swapped}
     return [

@@ -104,7 +104,7 @@ def _folded(server: Server, name: str) -> str:
 
 
 def triggers_of(server: Server, programs: bytes, table: str) -> dict[str, str]:
-    """Return the triggers on `table` among dumped programs, each with its own spelling of the table."""
+    """Return the triggers on `table` among dumped programs: trigger name to table name, as dumped."""
     wanted = _folded(server, table)
     return {
         trigger: name for trigger, name in trigger_tables(programs).items() if _folded(server, name) == wanted
@@ -122,7 +122,8 @@ def read_attachments(
 ) -> TableAttachments:
     """Read the triggers and grants that `table` has in the snapshot, with notes on what cannot be restored.
 
-    The table's foreign keys are found later, while it is loaded.
+    `live` is the schema that receives the table. `rewrite` adapts the triggers of a copy. The table's foreign
+    keys are found later, while it is loaded.
     """
     schema, table_name = table
     programs = b""
@@ -193,7 +194,7 @@ def warn_of_incoming(
     """Warn about the snapshot's foreign keys into `table` that other tables no longer have.
 
     Such keys are dropped before a DROP TABLE, or have followed a RENAME. They are not recreated, because
-    restoring one table alters no other table.
+    restoring one table alters no other table. `keys` are the snapshot's keys from the same schema.
     """
     try:
         texts = list(_lost_keys(context, server, manifest, table, keys))
@@ -212,7 +213,9 @@ def _lost_keys(
 ) -> Iterator[str]:
     """Yield a message for each foreign key into `table` that is gone or now refers to another table.
 
-    Keys from other schemas are taken from the manifest, which has neither their definition nor their parent.
+    `same_schema` are the dumped keys from the table's own schema. Keys from other schemas come from the
+    manifest, which names only the schema that they refer to. Such a key has no `clause`, and counts as intact
+    if it refers to any dumped table of that schema.
     """
     restored_schema, restored_table = table
     catalog = catalog_of(manifest)

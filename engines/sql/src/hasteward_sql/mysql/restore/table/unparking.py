@@ -16,10 +16,11 @@ from hasteward_sql.mysql.restore.server.blockers import LockRetry
 
 
 def unpark_table(context: EngineContext, server: Server, home: str, marks: Mapping[str, bytes]) -> None:
-    """Drop the triggers and foreign keys of a parked table, and move it into the kept schema `home`.
+    """Finish taking a table out of its live schema, where it is parked under a temporary name.
 
-    `marks` are the rows of the marker table of `home`. Afterwards, foreign keys of other tables refer to the
-    table's original name in the live schema, as they do after DROP TABLE. The call is safe to repeat.
+    The table loses its triggers and foreign keys, and moves into the kept schema `home`, whose marker rows
+    are `marks`. Afterwards, foreign keys of other tables refer to the table's original name in the live
+    schema, as they do after DROP TABLE. The call is safe to repeat.
     """
     live = mark_text(marks, "live")
     parked = parked_name(home)

@@ -88,7 +88,7 @@ class TableDefinition:
 
     @property
     def signatures(self) -> dict[str, str]:
-        """The `column_signature` of each column, by name."""
+        """By name, each column's type and whether it is generated. Rows fit a table that has the same."""
         signatures = {}
         for definition, kind in zip(self.columns, self.types, strict=True):
             masked = _masked(definition)
@@ -128,7 +128,10 @@ class TableDefinition:
 
 
 def column_signature(kind: str, *, is_generated: bool) -> str:
-    """Return what must be equal in two columns of one name for the rows of one table to fit the other."""
+    """Describe a column by its type `kind` and by whether it is generated.
+
+    The rows of one table fit another table if the columns of the same name have the same signature.
+    """
     return f"generated {kind}" if is_generated else kind
 
 
@@ -142,9 +145,10 @@ class _StatementCollector:
         self._after_rows = self._in_body = False
 
     def add(self, part: Part, text: str) -> None:
-        """Keep a definition or a ``setval``, with the latest heading and storage settings.
+        """Read the dump's next comment or statement, and keep it if it is a definition or a ``setval``.
 
-        A function or rule may arrive in several pieces, which are joined up to the next comment.
+        It is kept with the latest heading and storage settings. A function or rule with semicolons in its
+        body arrives in several pieces, which are joined up to the next comment.
         """
         if part is Part.COMMENT:
             self._in_body = False

@@ -87,10 +87,11 @@ def execute(statement: str) -> str:
 
 
 def with_application_path(oid: str, code: str) -> str:
-    """Return PL/pgSQL that runs `code` with the search path that the functions of table `oid` may rely on.
+    """Return PL/pgSQL that runs `code` with the application's search path, and then resets the path.
 
-    Even planning a query reads the functions in a table's indexes. Other roles may create objects on that
-    path, so `code` must qualify its own functions and operators.
+    `oid` is SQL for a table's OID. Functions in that table's indexes may rely on the path, and even planning
+    a query reads them. Other roles may create objects on that path, so `code` must qualify its own functions
+    and operators.
     """
     return f"{_WIDEN_PATH.format(oid=oid)}{code} SET LOCAL search_path = pg_catalog;"
 
@@ -167,7 +168,7 @@ class Link:
         if self._is_unchecked:
             attempts = attempt(execute(self.statement) + comment)
         elif self.key:
-            # an owner who may not refer to the other table may still validate the key
+            # 42501: the owner lacks the privilege to create the key, but may validate it once it exists.
             validate = f"IF sqlstate = '42501' THEN {attempt(by_owner(self._validate_sql))} END IF;"
             not_valid = execute(self.statement.removesuffix(";\n") + " NOT VALID")
             otherwise = attempt(not_valid + comment) + validate
@@ -184,7 +185,8 @@ class Link:
         """
         if self.key:
             return f"ALTER TABLE {self.table.sql} DROP CONSTRAINT {identifier(self.key)};\n"
-        # this evaluates the partition key, and must see all rows that refer to the partition
+        # DETACH evaluates the partition key, whose functions must not run as superuser. Its check must also
+        # see all rows that refer to the partition.
         detach = execute(f"ALTER TABLE {self.table.sql} DETACH PARTITION {self.other.sql}")
         code = as_owner(scratch, self.table, f"SET LOCAL row_security = off; {detach}")
         return f"DO {literal(f'BEGIN {code} END')};\n"

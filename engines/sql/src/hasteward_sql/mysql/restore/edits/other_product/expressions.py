@@ -19,6 +19,7 @@ def remove_introducers(sql: MaskedSql) -> None:
     """
 
     def safe_string(string: re.Match[str]) -> str:
+        """Return a plain ASCII string unchanged, and any other string without its character set."""
         text = sql.revealed(string[1])
         is_plain = text.isascii() and text.decode().isprintable() and b"\\" not in text
         return string[0] if is_plain else string[1]
@@ -37,7 +38,10 @@ def use_regexp_operator(sql: MaskedSql) -> None:
 
 
 def _split_call(code: str) -> tuple[list[str], str]:
-    """Split what follows the opening bracket of a call into the arguments and the code after the call."""
+    """Split what follows the opening bracket of a call into the arguments and the code after the call.
+
+    ``a,f(b,c)) > 0`` gives ``["a", "f(b,c)"]`` and ``" > 0"``. A call that is not closed gives no arguments.
+    """
     arguments = []
     depth = start = 0
     for position, character in enumerate(code):

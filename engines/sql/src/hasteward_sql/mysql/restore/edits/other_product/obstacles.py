@@ -95,11 +95,11 @@ def unsupported_definitions(
 ) -> dict[EssentialDefinition, str]:
     """Return the definitions that the server cannot parse or whose functions it lacks, with the reasons.
 
-    They are only prepared, and in a schema in which nobody can create anything.
+    This is a probe that creates nothing: the statements go through PREPARE, but are never executed.
     """
     errors = _prepare_each(context, server, essentials)
     reasons = {tried: shortened(text) for tried, number, text in errors if number in _NOT_UNDERSTOOD}
-    # the functions of a table are looked up only when it is created
+    # PREPARE of a CREATE TABLE does not look up its functions, so each gets a SELECT of its own.
     functions = sorted({function for essential in essentials for function in essential.functions})
     calls = [EssentialDefinition("call", "", function, f"SELECT {function}()") for function in functions]
     missing = {
@@ -131,13 +131,13 @@ def _prepare_each(
 
 @dataclass(slots=True)
 class LateTimestamps:
-    """Finds the TIMESTAMP columns of a dump with values after January 2038, which MySQL would store as
-    zero.
-    """
+    """Finds a dump's TIMESTAMP columns with values after January 2038, which MySQL would store as zero."""
 
     #: as TABLE.COLUMN
     columns: set[str] = field(default_factory=set)
+    #: the current table's column types, by column name
     _types: dict[str, bytes] = field(default_factory=dict)
+    #: its TIMESTAMP columns, by their position in a row
     _watched: dict[int, str] = field(default_factory=dict)
     _rows: bytearray = field(default_factory=bytearray)
 

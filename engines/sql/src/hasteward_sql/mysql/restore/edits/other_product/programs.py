@@ -37,7 +37,10 @@ def converted_programs(conversion: Conversion, schema: str, text: bytes) -> byte
 
 
 def _converted(conversion: Conversion, schema: str, unit: Unit) -> bytes:
-    """Convert one statement for the other product: its sql_mode, its collations, and MySQL-only syntax."""
+    """Convert one statement of a dump from MySQL to MariaDB or back. Other units pass unchanged.
+
+    This covers its sql_mode, its collations and MySQL-only syntax. `schema` is named in the plan's notes.
+    """
     if unit.kind is not UnitKind.STATEMENT:
         return unit.data
     if setting := SQL_MODE.match(unit.data):

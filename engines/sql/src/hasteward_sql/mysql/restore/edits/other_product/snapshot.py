@@ -16,7 +16,10 @@ from hasteward_sql.mysql.restore.edits.other_product.tables import TableConverte
 
 @dataclass(frozen=True, slots=True)
 class ConvertedSnapshot:
-    """Implements `RestoreSource`. The stored bytes are checked against their digests as they pass."""
+    """A `RestoreSource` that converts the `stored` snapshot between MySQL and MariaDB as it is read.
+
+    The stored bytes are checked against their digests as they pass.
+    """
 
     stored: RestoreSource
     snapshot_id: str
@@ -30,7 +33,10 @@ class ConvertedSnapshot:
             yield replace(section, algorithm="", digest=""), ChangedBytes(self._converted(section, chunks))
 
     def _converted(self, section: Section, chunks: Chunks) -> Chunks:
-        """Convert a section for the other product. Tables are streamed; other sections are read whole."""
+        """Convert a section from MySQL to MariaDB or back. Tables are streamed; the rest is read whole.
+
+        An account's section is replaced by the SQL that is already prepared in `accounts`.
+        """
         if section.kind == "tables":
             return edited(chunks, TableConverter(self.conversion, section.name).converted)
         text = b"".join(map(bytes, chunks))

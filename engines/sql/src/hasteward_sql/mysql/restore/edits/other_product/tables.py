@@ -113,10 +113,14 @@ class TableConverter:
 
     @property
     def _subject(self) -> str:
+        """The current table, as the plan's notes name it."""
         return f"{self.schema}.{self._table}"
 
     def _convert_definition(self, create: bytes) -> bytes:
-        """Convert a CREATE TABLE: its clauses and options, plus a spare column for each generated one."""
+        """Convert the clauses and options of a CREATE TABLE, and drop MariaDB's storage engine options.
+
+        MySQL rejects the dumped values of generated columns, so spare columns are added to receive them.
+        """
         head, own, rest = clauses(create)
         parts = []
         for clause in own:
@@ -130,7 +134,10 @@ class TableConverter:
         return head + b",".join(b"\n  " + part for part in parts) + options.sql
 
     def _apply_rules(self, text: bytes, rules: dict[Flavour, list[_Rule]], subject: str) -> MaskedSql:
-        """Convert the collations in `text` and apply the destination's `rules`, noting each change."""
+        """Convert the collations in `text`, and apply those `rules` that are for the destination product.
+
+        A rule that changes more than the spelling adds a note about `subject`, such as a column, to the plan.
+        """
         sql = MaskedSql(text)
         sql.code = with_explicit_collations(self.conversion, sql.code)
         convert_collations(self.conversion, sql, self.schema)
@@ -149,7 +156,7 @@ class TableConverter:
             return [sql.sql]
         if clause.startswith(b"`"):
             return self._convert_column(name, sql)
-        if clause.startswith(b"CONSTRAINT "):
+        if clause.startswith(b"CONSTRAINT "):  # split below into CONSTRAINT, its name, and its definition
             return [self._uniquely_named(name, sql.revealed(sql.code.split(" ", 2)[2]))]
         return [sql.sql]
 
@@ -191,7 +198,7 @@ class TableConverter:
 
 
 def _needs_brackets(column_type: str, default: str) -> bool:
-    """Return whether MySQL takes this default only as an expression."""
+    """Return whether MySQL accepts this default of MariaDB only as an expression: ``DEFAULT (...)``."""
     if default == "NULL":
         return False
     if default.startswith("current_timestamp("):

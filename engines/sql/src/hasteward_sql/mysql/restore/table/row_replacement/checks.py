@@ -1,4 +1,4 @@
-"""Refuses to replace the rows of a table. Nothing is changed here."""
+"""Checks whether the rows of a live table can be replaced. Nothing is changed here."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ def check_kind(server: Server, table: ReplacedTable) -> None:
 
 
 def check_fit(context: EngineContext, server: Server, table: ReplacedTable, source: TableName) -> None:
-    """Refuse unless the rows of `source` fit the table's columns, parents and children."""
+    """Raise Refused unless the rows of the table `source` can replace the rows of the live `table`.
+
+    The columns must be the same, and no foreign key from or to the table may be left with orphaned rows.
+    """
     _check_columns(context, server, table, source)
     breaches = []
     for link in table.links:

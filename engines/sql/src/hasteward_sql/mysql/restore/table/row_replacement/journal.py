@@ -48,7 +48,11 @@ def begin(
     old: str,
     rows: Mapping[str, str],
 ) -> None:
-    """Create the kept schema `old` with an empty copy of the table. Its marker table also gets `rows`."""
+    """Create the schema `old`, with an empty copy of the table that will keep the replaced rows.
+
+    Its marker table records what `settle` needs to finish or revert the replacement, even after a crash.
+    `source` is the schema with the incoming rows, and `rows` are extra rows for the marker table.
+    """
     facts = {
         "table": table.name,
         ONLY_ROWS: "1",
@@ -70,9 +74,10 @@ def begin(
 
 
 def settle(context: EngineContext, server: Server, old: str) -> bool:
-    """Leave the table whole, with its triggers, and open for writes. Safe to repeat.
+    """Finish or roll back the replacement of rows that the kept schema `old` records. Safe to repeat.
 
-    Returns whether its rows are replaced. If they are not, the kept schema `old` is dropped.
+    Wherever the script has stopped, the table gets its triggers back and accepts writes again. Return whether
+    its rows are replaced. If it has its original rows, `old` is dropped.
     """
     marks = read_marks(context, server, old)
     if REPLACING not in marks:
@@ -85,7 +90,7 @@ def settle(context: EngineContext, server: Server, old: str) -> bool:
         stage = _abandon(context, server, old, patience)
     schemas = read_schemas(context, server)
     if live in schemas:
-        if stage is ReplacementStage.COPIED:
+        if stage is ReplacementStage.COPIED:  # a table without transactions may be half filled
             stage = _copy_back(context, server, schemas[live], (old, name))
         _create_missing_triggers(server, schemas[live], marks, patience)
     for schema, table in closed:

@@ -56,22 +56,22 @@ class ReplacedTable:
 
     @property
     def engine(self) -> str:
-        """Its storage engine."""
+        """The table's storage engine."""
         return self.schema.tables[self.name]
 
     @property
     def is_transactional(self) -> bool:
-        """Whether a failure rolls its rows back."""
+        """Whether the server rolls back changes to the table's rows after a failure."""
         return self.engine == "InnoDB"
 
     @property
     def refers_to_itself(self) -> bool:
-        """Whether it is the parent in one of its own foreign keys."""
+        """Whether the table has a foreign key to itself."""
         return any((link.schema, link.table) == (link.target, link.parent) for link in self.links)
 
     @property
     def relatives(self) -> list[TableName]:
-        """Its parents and children."""
+        """The other tables that have a foreign key to this table, or that its foreign keys refer to."""
         tables = set()
         for link in self.links:
             tables.add((link.schema, link.table))
@@ -79,10 +79,10 @@ class ReplacedTable:
         return sorted(tables - {self.place})
 
     def tables_to_close(self, server: Server) -> list[TableName]:
-        """Return the tables that need a barrier, because no lock protects them.
+        """Return the tables that need triggers to block writes while the rows are replaced.
 
-        A lock holds on one Galera member only. It also ends with a killed client, which may leave the table
-        without its triggers, or with half of its rows.
+        A lock is not always enough. It holds on one Galera member only. It also ends with a killed client,
+        which may leave the table without its triggers, or with half of its rows.
         """
         if server.galera:
             return [self.place, *self.relatives]
@@ -128,7 +128,7 @@ def read_columns(context: EngineContext, server: Server, place: TableName) -> di
 
 
 def _uses_sequences(context: EngineContext, server: Server, place: TableName) -> bool:
-    """Return whether a default calls nextval, lastval or setval."""
+    """Return whether a column default of the table `place` calls nextval, lastval or setval."""
     return bool(server.plain(context, f"SELECT 1 {_from_columns(place)} AND COLUMN_DEFAULT LIKE '%val(`%'"))
 
 
@@ -142,13 +142,16 @@ def _read_triggers(context: EngineContext, server: Server, schema: Schema, table
 
 
 def read_count(context: EngineContext, server: Server, query: str) -> int:
-    """Return the result of a query that may scan a large table."""
+    """Return the number that a COUNT query gives. It may scan for long, but waits only briefly for locks."""
     (output,) = plain_each(context, [server], f"{session_sql(context)}; {query}")
     return int(output)
 
 
 def fingerprint_sql(place: TableName) -> str:
-    """Return an expression whose value changes if a migration alters the table."""
+    """Return an SQL expression for a checksum of the table's columns, triggers and foreign keys.
+
+    Comparing two of its values shows whether a migration has altered the table in between.
+    """
     schema, name = place
     from_keys = (
         f"FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = {quoted(schema)}"

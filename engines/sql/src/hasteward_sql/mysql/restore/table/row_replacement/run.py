@@ -45,9 +45,10 @@ def replace_rows(
     old: str,
     rows: Mapping[str, str],
 ) -> None:
-    """Give a live table the rows of its namesake in the schema `source`, which is then dropped.
+    """Replace the rows of the live table `place`, and retry while other sessions lock it.
 
-    The replaced rows are kept in the new schema `old`, whose marker table also gets `rows`.
+    The new rows come from the table of the same name in the schema `source`, which is then dropped. The
+    replaced rows are kept in the new schema `old`. `rows` are extra entries for that schema's marker table.
     """
     live, name = place
     incoming = (source, name)
@@ -64,6 +65,7 @@ def replace_rows(
             if error.code == "restore.partly":
                 raise
             if OUTDATED in error.message:
+                # The script has noticed a change. The check raises a more exact error, if it finds the cause.
                 check_fit(context, server, read_table(context, server, place), incoming)
                 raise outdated(f"table {live}.{name}, a parent or a child has changed") from None
             patience.pause_after(error)
@@ -83,9 +85,10 @@ def _attempt(
 ) -> None:
     """Run the replacement script `sql` once, and clean up after it whether or not it succeeds.
 
-    On an error the table is as before, unless the code is ``restore.partly``.
+    The schema `source` has the incoming rows. The schema `old` gets the replaced rows, and its marker table
+    the extra entries `rows`. On an error the table is as before, unless the code is ``restore.partly``.
     """
-    run_to_undo = rows.get("of", context.run.id)
+    run_to_undo = rows.get("of", context.run.id)  # in an undo, "of" is the run that it reverts
     failure: HastewardError = RunFailed(f"the client has ended before it replaced the rows of {table}")
     try:
         journal.begin(context, server, table, source=source, old=old, rows=rows)
@@ -116,7 +119,10 @@ def _settle(context: EngineContext, server: Server, table: ReplacedTable, old: s
 
 
 def _rehearse_triggers(context: EngineContext, server: Server, table: ReplacedTable, old: str) -> None:
-    """Create the triggers on the empty copy, so that none is dropped that the server would not take again."""
+    """Raise Refused if the table's triggers, which the replacement drops, could not be created again.
+
+    As a test, they are created on the table's empty copy in the schema `old`, and dropped there.
+    """
     if not table.triggers:
         return
     rewrite = Rewrite(old=table.schema.name, new=old, ignore_case=bool(server.lower_case))

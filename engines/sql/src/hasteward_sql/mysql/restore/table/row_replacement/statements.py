@@ -42,7 +42,10 @@ def stage_sql(old: str, stage: ReplacementStage) -> str:
 
 
 def may_lock(server: Server, table: ReplacedTable, *own_schemas: str) -> bool:
-    """Return whether to use LOCK TABLES, so that the application waits instead of failing at a barrier."""
+    """Return whether LOCK TABLES can be used, so that the application's writes wait instead of failing.
+
+    `own_schemas` are the restore's temporary and kept schemas, whose tables have to be locked too.
+    """
     # Under LOCK TABLES, an INSERT does not find the sequences of the table's defaults.
     if server.galera or table.uses_sequences:
         return False
@@ -54,10 +57,10 @@ def may_lock(server: Server, table: ReplacedTable, *own_schemas: str) -> bool:
 def replacement_script(
     server: Server, table: ReplacedTable, *, source: TableName, old: str, seconds: int
 ) -> bytes:
-    """Return the script that moves the live rows into the schema `old`, and copies those of `source` in.
+    """Return the script that moves the live rows into the schema `old`, and copies the rows of `source` in.
 
-    It waits `seconds` for each lock. Wherever it stops,
-    `journal.settle` can end the work.
+    The table's triggers must not fire, so they are dropped meanwhile. The script waits `seconds` for each
+    lock. Wherever it stops, `journal.settle` can finish or revert the work.
     """
     closed = table.tables_to_close(server)
     sql = script([*copying_session_sql(server, table, seconds), *_lock_sql(server, table, source, old)])
@@ -79,7 +82,10 @@ def replacement_script(
 
 
 def copying_session_sql(server: Server, table: ReplacedTable, seconds: int) -> list[str]:
-    """Return the settings with which every value is copied as it is, and a DELETE does not cascade."""
+    """Return the settings with which every value is copied as it is, and a DELETE does not cascade.
+
+    The session waits `seconds` for each lock, and passes our write barriers.
+    """
     statements = [
         f"SET lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds}",
         "SET foreign_key_checks = 0, unique_checks = 1",
@@ -101,13 +107,19 @@ def create_triggers_sql(server: Server, schema: str, triggers: bytes) -> bytes:
 
 
 def refill_sql(table: ReplacedTable, source: TableName, *checks: str) -> list[str]:
-    """Return the statements that give the table the rows of `source`. `checks` precede the INSERT."""
+    """Return the statements that delete the table's rows, and insert the rows of the table `source`.
+
+    `checks` are SET statements that enable constraint checks for the INSERT, after the DELETE has run.
+    """
     # TRUNCATE would commit, and lower AUTO_INCREMENT.
     return [f"DELETE FROM {qualified(*table.place)}", *checks, _copy_sql(table, source, table.place)]
 
 
 def orphans_sql(link: ForeignKeyLink, replaced: TableName, source: TableName, *, into: str = "") -> str:
-    """Return a query that counts the orphans of a foreign key, as if `replaced` had the rows of `source`."""
+    """Return a query that counts the orphans of a foreign key, as if `replaced` had the rows of `source`.
+
+    `into` is an optional clause such as ``INTO @variable``.
+    """
     child, parent = _ends(link, replaced, source)
     child_alias, parent_alias = _aliases(link)
     equal, filled = [], []
@@ -128,7 +140,10 @@ def _aliases(link: ForeignKeyLink) -> tuple[str, str]:
 
 
 def _ends(link: ForeignKeyLink, replaced: TableName, source: TableName) -> list[str]:
-    """Return the child and the parent with their aliases. `source` takes the place of `replaced`."""
+    """Return ``TABLE AS ALIAS`` for the child and for the parent of a foreign key.
+
+    The table `source` stands in for `replaced`, so that the key is checked against the incoming rows.
+    """
     places = [(link.schema, link.table), (link.target, link.parent)]
     ends = []
     for place, alias in zip(places, _aliases(link), strict=True):
@@ -167,7 +182,8 @@ def _transaction_sql(server: Server, table: ReplacedTable, source: TableName, ol
         statements += [f"{query} LOCK IN SHARE MODE", _require("@hasteward_orphans = 0")]
     checks = _constraint_checks_sql(server)
     if server.galera and not table.refers_to_itself:
-        # A cascade passes barriers. With the check, one on another member conflicts with this transaction.
+        # A cascade fires no triggers, so barriers do not stop it. With foreign_key_checks, a cascade on
+        # another member conflicts with this transaction.
         checks.append("SET foreign_key_checks = 1")
     statements += [
         _copy_sql(table, table.place, (old, table.name)),
@@ -229,5 +245,8 @@ def _require_unaltered(table: ReplacedTable) -> str:
 
 
 def _require(condition: str) -> str:
-    """Return a statement that fails unless `condition` holds. MySQL has IF only in stored programs."""
+    """Return a statement that stops a script, with `OUTDATED` in the error, unless `condition` holds.
+
+    MySQL has the IF statement only in stored programs, so the error is provoked by an invalid sql_mode.
+    """
     return f"SET sql_mode = IF({condition}, @@sql_mode, '{OUTDATED}')"
