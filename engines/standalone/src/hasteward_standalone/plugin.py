@@ -128,9 +128,7 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def layout(self, options: Mapping[str, Value]) -> DumpLayout:
-        """Return the backup's file name and format for this kind of database, and the selected
-        directories.
-        """
+        """Return the backup's file name and format for ``--db-type``; for files, also the selected paths."""
         return layout(options)
 
     @hookimpl
@@ -217,14 +215,17 @@ class StandaloneEngine(EngineSpec):
     def changes(
         self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
     ) -> tuple[LoggedChange, ...]:
-        """List the drops and large changes in the binary logs."""
+        """List the drops, and the changes of at least `rows` rows, in the binary logs from `since` on."""
         from hasteward_standalone.recover import changes
 
         return changes(context, cluster, since, rows)
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
-        """List a backup's databases and tables, or its directories and files; None for an unknown format."""
+        """List a backup's databases and tables, or its directories and files; None for an unknown format.
+
+        `place` is the database or path within the backup whose contents are listed.
+        """
         if LAYOUTS[DbType.POSTGRES].reads(source.manifest.format):
             from hasteward_sql.postgresql.contents import contents
         elif LAYOUTS[DbType.MYSQL].reads(source.manifest.format):
@@ -266,6 +267,7 @@ class StandaloneEngine(EngineSpec):
             from hasteward_standalone.dump.mongo_export import export as export_mongo
 
             return export_mongo(source, sink, options)
+        # `options` select parts of a database dump, which a backup of directories does not have.
         if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
             return False
         from hasteward_standalone.dump.files.export import export

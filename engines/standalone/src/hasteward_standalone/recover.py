@@ -58,7 +58,7 @@ def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
 def changes(
     context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
 ) -> tuple[LoggedChange, ...]:
-    """List the drops and large changes in the binary logs, which may have been accidents."""
+    """List possible accidents in the binary logs `since` then: drops, and changes of `rows` rows or more."""
     wanted = _recoverable_settings(context, by_change=True)
     from hasteward_sql.mysql import recovery
 

@@ -79,6 +79,7 @@ def kind_of(options: Mapping[str, Value], stored_format: str) -> str:
 
 def folder_name(path: str) -> str:
     """Return the canonical name of a directory: its path without a trailing slash."""
+    # "/" stays as it is.
     return path.rstrip("/") or path
 
 
@@ -93,7 +94,10 @@ def layout(options: Mapping[str, Value]) -> DumpLayout:
 
 
 def options_of(stored: DumpLayout) -> dict[str, Value]:
-    """Return the options that produce a backup with this layout. `mysql` also stands for MariaDB."""
+    """Return the options that a backup of this layout was made with, so that its id can imply them.
+
+    `mysql` also stands for MariaDB. An unknown layout gives no options.
+    """
     kind = next((kind for kind, known in LAYOUTS.items() if known.file == stored.file), None)
     if kind is DbType.FILES:
         return {"db_type": kind.value, "path": stored.selection, "exclude_path": stored.excluded}
@@ -107,19 +111,23 @@ def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
 
 
 def is_local(options: Mapping[str, Value]) -> bool:
-    """Return whether the options name a host, and nothing in Kubernetes."""
+    """Return whether the client programs should run on this machine, even without ``--via``.
+
+    They do if the options give ``--db-host``, wherever that host is, and name nothing in Kubernetes.
+    """
     uses_kubernetes = any(options.get(name) for name in ("pod", "selector", "container", "secret_name"))
     return bool(options.get("db_host")) and not uses_kubernetes
 
 
 def is_remote(options: Mapping[str, Value]) -> bool:
-    """Return whether the options name a server that is neither on a socket nor on loopback."""
+    """Return whether ``--db-host`` may name another machine: a list, or neither a socket nor loopback."""
     host = str(options.get("db_host") or "/")
     return "," in host or not (host.startswith("/") or host in {"localhost", "127.0.0.1", "::1"})
 
 
 def saved_folders(manifest: Manifest) -> tuple[str, ...]:
     """Return the paths of the directories in a backup."""
+    # A backup is either a restic tree, or a stream with a tar section for each directory.
     if manifest.tree:
         return tuple(manifest.catalog["folders"])
     return tuple(folder_name(section.name) for section in manifest.sections if section.kind == "files")

@@ -54,6 +54,7 @@ def find_place(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSe
         )
     name, flag = (wanted.pod, "--pod") if wanted.pod else (cluster.name, "-c")
     pods = context.kubernetes.list(PODS, cluster.namespace)
+    # NAME-0 is the first pod of a StatefulSet.
     named = [pod for pod in pods if pod["metadata"]["name"] in {name, f"{name}-0"}]
     labelled = [pod for pod in pods if _has_app_label(pod, name)]
     matching = named or labelled

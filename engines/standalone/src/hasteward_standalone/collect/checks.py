@@ -26,7 +26,7 @@ _OBSTACLE_TEXTS = {
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-    """Run the checks. The first failure ends the list and says why."""
+    """Return the checks of ``hasteward doctor``. An error ends the list with a failed check that says why."""
     return tuple(_until_failure(context, cluster))
 
 
@@ -67,6 +67,7 @@ def _all_checks(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
 def _postgresql_checks(
     context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings
 ) -> Iterator[Check]:
+    """Yield the checks of ``hasteward doctor`` for PostgreSQL: the login, the programs, and restores."""
     server = find_server(context, cluster, wanted)
     login = server.login
     yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")

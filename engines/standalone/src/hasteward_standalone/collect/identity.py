@@ -25,7 +25,11 @@ STATEFUL_SET_UID = "statefulset-uid"
 
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
-    """Read the identifiers. None for directories and MongoDB, which have none."""
+    """Read the identifiers that tell this server from another of the same name.
+
+    They are the server's own, and the UID of its StatefulSet if that stands for this server alone. Returns
+    None for directories and MongoDB, which have none.
+    """
     wanted = parse_settings(context.options, some_paths=True)
     if wanted.db_type in {DbType.FILES, DbType.MONGO}:
         return None

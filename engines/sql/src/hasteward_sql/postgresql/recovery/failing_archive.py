@@ -60,10 +60,12 @@ class ArchiveReach:
 def read_reach(
     context: EngineContext, state: WalState, *, place: Place, directory: str, stops_at: str
 ) -> ArchiveReach:
-    """Read the end of the archive from the live server's own WAL, with the pg_waldump in `place`.
+    """Return up to which time a failing WAL archive can be recovered.
 
-    A replay stops at the first record after its moment that matches `stops_at`. So the archive reaches only
-    to just before the last such record, which can be much older than the archiver's last success.
+    pg_waldump in `place` reads the live server's own WAL in the data `directory`. A replay knows that it has
+    reached a time only when it sees a later record that matches `stops_at`, such as COMMIT. So the archive
+    reaches to just before the last such record in it, which can be much older than the archiver's last
+    success. If that record is not found, the first record that waits to be archived gives an upper limit.
     """
     argv = ["sh", "-c", _END_OF_ARCHIVE, "sh", directory, stops_at]
     output = attempt("the WAL", lambda: capture(context, place, argv).stdout.decode(errors="replace"))
@@ -77,9 +79,10 @@ def read_reach(
 def require_archiver(
     context: EngineContext, login: Login, reach: ArchiveReach, *, earliest: datetime, hint: str
 ) -> None:
-    """Raise Refused unless the archiver's next attempts succeed. `earliest` is where the archive begins.
+    """Wait for a failing WAL archiver to try again, and raise Refused if it still fails.
 
-    The archiver pauses for a minute after it fails, so its statistics still show a fault that was just fixed.
+    It pauses for a minute after a failure, so its statistics may show a fault that is already fixed. The
+    refusal suggests recovering to the archive's end (`reach`), unless that precedes its start (`earliest`).
     """
     segment, failures = query(context, login, _FAILURES)
     text = f"archiving fails, and {reach}; waiting for the archiver's next attempt, due within a minute"

@@ -77,9 +77,11 @@ def read_wal_state(context: EngineContext, login: Login) -> WalState:
 
 
 def archive_now(context: EngineContext, login: Login, hint: str) -> datetime:
-    """Commit two empty transactions and wait until they are archived; returns a time between them.
+    """Make the present recoverable from the WAL archive, and return the time that can now be recovered.
 
-    Only a later commit shows that a moment was reached. `hint` is for an archiver that fails.
+    A replay knows that it has reached a time only when it sees a later commit. So this commits two empty
+    transactions, waits until they are archived, and returns a time between them. `hint` is shown if the
+    archiver fails.
     """
     printed = run_script(context, login, _COMMIT_AND_SWITCH_WAL, what="switching to a new WAL segment")
     moment, failures, segment = printed.strip().splitlines()[-1].split("|")
@@ -88,9 +90,9 @@ def archive_now(context: EngineContext, login: Login, hint: str) -> datetime:
 
 
 def await_archived(context: EngineContext, login: Login, segment: str, *, failures: int, hint: str) -> None:
-    """Wait until the WAL file `segment` is archived. `failures` is the archiver's count so far.
+    """Wait until the WAL file `segment` is archived. Raise Refused if the archiver keeps failing, or hangs.
 
-    Raises Refused once a whole round of attempts has failed, or if the archiver hangs.
+    `failures` is pg_stat_archiver's failed_count before the wait, so that only new failures count.
     """
     sql = _ARCHIVER.format(literal(f"pg_wal/archive_status/{segment}.ready"))
     clock = context.clock

@@ -80,6 +80,7 @@ def window(context: EngineContext, server: Server) -> RecoveryWindow:
         )
     if live.stanza.unread:
         raise archive_error(f"a part of {live.stanza}", live.stanza.unread[0], live.stanza.hint("info"))
+    # In a container whose process 1 is PostgreSQL, a failed recovery could restart the live server.
     _check_process_1(context, live.host, force=False)
     return RecoveryWindow(str(live.stanza), earliest, max(earliest, state.now))
 
@@ -126,16 +127,17 @@ def recover(
 
 def _space_needed(live: ArchivedServer, backup: BaseBackup) -> int:
     """Return the bytes that the scratch folder needs: the base backup, some WAL, and a reserve."""
+    # The WAL is fetched in batches of segments, and OVERLAP bytes of earlier batches are kept to read again.
     return backup.size + OVERLAP + 2 * BATCH * live.state.history.segment_size + SPARE
 
 
 def _check_archiver(
     context: EngineContext, live: ArchivedServer, setup: ReplaySetup, moment: datetime | None
 ) -> str:
-    """Return the plan's note about a failing archiver.
+    """Check whether `moment` can be recovered although the archiver fails, and return a note for the plan.
 
-    If the archive ends before `moment`, this waits for the archiver's next attempts, and raises Refused if
-    they fail too.
+    If the archive ends before `moment` (None means now), this waits for the archiver's next attempts, and
+    raises Refused if they fail too. With several repositories it never refuses: one may have later WAL.
     """
     place = like_scratch(context, live.host, live.stanza.owner, setup.programs)
     hint = live.stanza.hint("check")
@@ -220,6 +222,7 @@ def _run_recovery(
         if not requested_time and backup.timeline != history.timeline:
             _require_history_file(wal, live.server.directory)
         context.reporter.emit(PhaseStarted("recover", "reading and replaying the WAL"))
+        # `archive` is called if the archive ends before `moment`. For the present, it has run already.
         last = wal.last_commit(moment, archive if requested_time else None)
         server = replay(wal, setup, last)
         time = last.time if last else backup.ended
@@ -248,8 +251,8 @@ def _restore_files(wal: WalReader) -> None:
 def _require_history_file(wal: WalReader, directory: str) -> None:
     """Raise Refused if the archive lacks the history file of the live timeline.
 
-    Our replay uses the live server's copy. A test of the archive must not pass only because that server still
-    exists.
+    Our replay would not notice, because it uses the copy in the live server's data `directory`. But a test of
+    the archive has to show that a recovery works once that server is lost.
     """
     name = wal.history.file
     folder = wal.location.folder

@@ -48,9 +48,10 @@ SELECT to_json(array(SELECT json_build_array(nspname, relname)
 def with_restore(
     context: EngineContext, destination: Destination, plan: Plan, asked: RecoveryOptions
 ) -> Plan:
-    """Return a recovery's `plan` with notes on unlogged tables, and with what its restore will replace.
+    """Extend the `plan` of a point-in-time recovery by the restore into the live server that follows it.
 
-    Whatever would make that restore refuse is raised now, before the long replay.
+    The restore's checks run now, so that it refuses before the long replay. If no restore is `asked` for,
+    only notes about unlogged tables are added, which a recovery leaves empty.
     """
     login = destination.login
     options = asked.restore
@@ -84,6 +85,7 @@ def with_restore(
             check_admission(context, destination, server, options, names, needs_staging=is_renamed)
         )
         if options.only_adds:
+            # With --as, only an incomplete database of the new name can be replaced.
             databases = [live for live in server.databases.values() if live.name == options.rename]
         for number, live in enumerate(databases, 1):
             resumed = live.subscriptions if options.original_is_gone else ()
@@ -138,7 +140,11 @@ def _check_table_restore(
 
 
 def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
-    """Return notes on how the restore affects roles, server-wide settings and the database postgres."""
+    """Return the plan's notes on what a point-in-time restore does to roles, settings and database postgres.
+
+    Roles that were dropped since that time come back. They are not known before the replay, so the last
+    backup, if there is any, is used to name them.
+    """
     if options.table:
         return []
     expected = None
@@ -184,9 +190,10 @@ def _selected_databases(server: ServerSurvey, selection: Selection) -> list[Live
 
 
 def _check_table_name(context: EngineContext, login: Login, options: RestoreOptions) -> RowReplacement | None:
-    """Plan to replace the rows of the live table that ``--table`` names; None if a table will be added.
+    """Before a recovery, decide from the live database alone what the restore of ``--table`` will do.
 
-    Raises if the name of the table to add is taken.
+    Returns the planned replacement if the option names a live table, and None if a table will be added.
+    Raises Refused if the name of the table to add is taken.
     """
     namesakes = query(context, login, _NAMED.format(literal(options.table)), database=options.databases[0])
     if namesakes and not options.rename:

@@ -95,6 +95,7 @@ class RecoveredPostgres:
     context: EngineContext
     server: Server
     last_commit: LastCommit
+    #: Lets the server outlive the run, and returns how to connect to it.
     keep: Callable[[], KeptServer]
     for_restore: bool = True
 
@@ -133,7 +134,11 @@ class RecoveredPostgres:
 
 
 def _require_complete_databases(server_globals: ServerGlobals, selection: Selection) -> None:
-    """Raise if a selected database did not exist at the recovered moment, or was being dropped or loaded."""
+    """Raise if a selected database did not exist at the recovered moment, or was being dropped or loaded.
+
+    A restore would otherwise replace live data with a partial database. `server_globals` describes the
+    recovered server.
+    """
     rows = {str(row["datname"]): row for row in server_globals.databases}
     user_databases = [name for name, row in rows.items() if not has_our_name(name, row["comment"])]
     for name in filter(selection.holds, selection.databases or user_databases):

@@ -109,7 +109,8 @@ def read_setup(context: EngineContext, place: HostRef, server: Server, options: 
             hint=f"--programs /usr/lib/postgresql/{major}/bin",
             code="scratch.programs",
         )
-    # The limit may have been higher at the recovered moment.
+    # `recorded` are settings of the live server. max_prepared_transactions gets a margin, because it may have
+    # been higher at the recovered moment.
     settings = _DEFAULT_SETTINGS | recorded | {"max_prepared_transactions": str(prepared + 100)}
     if major >= _LOGIN_TRIGGERS_FROM:
         settings["event_triggers"] = "off"
@@ -131,6 +132,7 @@ def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server
         raise Untried(f"the scratch server did not start: {one_line(answer.stderr)}")
     end = last.position if last else wal.backup.stop
     _wait_for_promotion(wal, total=end - wal.backup.start)
+    # These override variables in the environment that would lead psql to another server.
     variables = ("PGPORT=5432", "PGHOSTADDR=")
     login = Login(place, setup.superuser, f"{folder}/run", variables=variables, algorithm=answer.algorithm)
     server = connect(context, login)

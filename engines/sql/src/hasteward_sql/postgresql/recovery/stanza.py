@@ -90,8 +90,9 @@ class Stanza:
         ]
 
     def _scratch_command(self, folder: str) -> list[str]:
-        """Return the pgBackRest command with its data and lock paths in `folder`, away from the live
-        server.
+        """Return the pgBackRest command for work in the scratch `folder`.
+
+        Its data and lock paths are overridden, so that it cannot touch those of the live server.
         """
         paths = (f"--pg1-path={folder}/data", f"--lock-path={folder}/lock")
         return [*self.command, *_QUIET, *paths, "--reset-pg1-host"]
@@ -127,7 +128,8 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     """
     if not archive_command:
         raise not_set_up_error(f"the server in {server.login} does not archive its WAL")
-    # the server chooses the program and its configuration, so root must not run it
+    # pgBackRest runs as the owner of the data directory, never as root: the program and its configuration
+    # come from archive_command, which the server controls.
     owner = capture(context, host, ["stat", "-L", "-c", "%u", "--", server.directory]).stdout.decode().strip()
     owner_hint = "run it on the server's host as the server's user: --via 'sudo -u postgres'"
     if owner in {"", "0"}:
@@ -150,6 +152,7 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
             unread=unread,
             repositories=len(stanza.get("repo", ())),
         )
+    # Either several stanzas match, or none does and the archiver does not call pgBackRest directly.
     if matching or not _PROGRAM.search(archive_command):
         hint = "if a script calls pgBackRest: --via 'env PGBACKREST_CONFIG=FILE PGBACKREST_STANZA=NAME'"
         raise not_set_up_error("archive_command names no stanza of pgBackRest", hint)
@@ -197,7 +200,11 @@ def _generations(stanza: Mapping[str, Any], server: Server) -> list[dict[str, in
 
 
 def _backups(stanza: Mapping[str, Any], generations: Sequence[Mapping[str, int]]) -> tuple[BaseBackup, ...]:
-    """Return the stanza's base backups that belong to one of `generations` and have WAL positions."""
+    """Return the base backups of the live server, from a `stanza` in the output of ``pgbackrest info``.
+
+    `generations` are the stanza's IDs for that server. Backups with other IDs, such as those from before a
+    pg_upgrade, are left out.
+    """
     return tuple(
         BaseBackup(
             name=backup["label"],

@@ -98,10 +98,11 @@ class WalReader:
     backup: BaseBackup
 
     def last_commit(self, time: datetime, archive: Callable[[], object] | None) -> WalCommit | None:
-        """Fetch WAL until a commit after `time` appears, and return the last commit before that commit.
+        """Return the last commit up to `time`, at which the replay has to stop.
 
-        Returns None if the base backup already has all commits up to `time`. If the archive ends too early,
-        `archive` is called once to bring it up to date; after that, Refused is raised.
+        Archived WAL is fetched and scanned until a later commit shows that none is missing. Returns None if
+        the base backup already has all commits up to `time`. If the archive ends too early, `archive` is
+        called once to make the live server archive its newest WAL; if that does not help, Refused is raised.
         """
         size = self.history.segment_size
         backup = self.backup
@@ -121,6 +122,7 @@ class WalReader:
             last = commits.get("last")
             if "later" in commits:
                 return self._check_target(last, commits["later"], tablespaces)
+            # The next scan starts in this batch, because a record may span two batches.
             start = max(start, next_segment * size - OVERLAP, last.position if last else 0)
             if fetch_error and archive:
                 archive()
@@ -141,6 +143,7 @@ class WalReader:
         reserve_kib = (self.backup.size + 2048 * MIB) // 1024
         questions = []
         for number in range(first, first + BATCH):
+            # This older segment is not scanned again. The script deletes it if less than the reserve is free.
             scanned = history.segment(max(0, number - BATCH - OVERLAP // history.segment_size - 1))
             arguments = (
                 folder,

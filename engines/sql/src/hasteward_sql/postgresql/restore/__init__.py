@@ -104,7 +104,11 @@ def restore(
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
-    """Run the checks, ask for approval of the plan, and restore the databases or the table."""
+    """Run the checks, ask for approval of the plan, and restore the databases or the table.
+
+    `notes_for` and `check_capacity` are the calling engine's checks of the databases to swap and of the free
+    space. Each refuses or returns notes for the plan.
+    """
     # The server is queried first, while the manifest is still being fetched.
     server = survey(context, destination.login, loading=not options.table)
     require_free(context, destination.login, server.holders)
@@ -126,12 +130,14 @@ def restore(
         locked.begin(target.items)
         swap_context = locked.swap_context([*names, *target.leftovers.names], more=target.swap_context.more)
         target = replace(target, swap_context=swap_context)
+        # A login that cannot swap databases fills an empty live database instead.
         if target.in_place:
             try:
                 outcome = fill(locked, target, source)
             except HastewardError as error:
                 raise _explain_failure(context, destination, error) from error.__cause__
         else:
+            # If pg_hba.conf rejects temporary names, `vacated` sets the live databases aside first.
             with vacated(locked, target) as loadable:
                 outcome = execute(locked.context, loadable, source)
             not_running = background_workers.start(locked.context, destination.login, target.items)
@@ -156,7 +162,10 @@ def prepare(
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> PreparedRestore:
-    """Check the snapshot against the server, and return the restore with its plan. Changes nothing."""
+    """Check the snapshot against the server, and return the restore with its plan. Changes nothing.
+
+    `notes_for` and `check_capacity` are the calling engine's checks, which refuse or return notes.
+    """
     manifest = source.manifest
     wanted = _databases_to_restore(context, destination, server, manifest, options)
     check_version(manifest, destination.server, destination.texts.whole)
@@ -166,6 +175,7 @@ def prepare(
         _build_item(context, manifest, server, options, name, number=number)
         for number, name in enumerate(wanted, 1)
     )
+    # None, unless the login cannot swap databases and has to fill an empty live database in place.
     empty = database_to_fill(context, destination.login, server, items)
     if options.rename and items[0].live and not items[0].live.incomplete and not empty:
         raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
@@ -254,7 +264,11 @@ def _role_section_keys(manifest: Manifest, roles: Sequence[str]) -> tuple[str, .
 
 
 def _load_notes(manifest: Manifest, items: Sequence[DatabaseRestore]) -> list[str]:
-    """Return the plan's notes about changes during the backup, and about loads that do not finish."""
+    """Return the plan's warnings about loading the databases `items`.
+
+    They name a database that changed during its backup, one that an earlier restore has left incomplete, and
+    one that is loaded under its final name, which a failed load renames instead of dropping it.
+    """
     notes: list[str] = []
     for item in items:
         notes += counts.differences(manifest, item)
@@ -276,10 +290,12 @@ def _check_logins(
 ) -> tuple[PreparedRestore, list[str]]:
     """Check that the sessions of the load can log in, and return the adjusted target with notes for the plan.
 
-    A database is marked `vacates` if pg_hba.conf forces the load to use the live database's name. The notes
-    also warn of a shortage of connections, and of locks that would block the swap.
+    If pg_hba.conf rejects the temporary name, a database is marked `vacates`: the live database is then set
+    aside first, and the load uses its name. The notes also warn of a shortage of connections, and of locks
+    that would block the swap.
     """
     names = [item.name for item in target.items]
+    # These are always loaded under a temporary name. pg_cron would otherwise run its jobs too early.
     needs_staging = any(item.name != item.dumped_as or item.uses(CRON) for item in target.items)
     destination = target.swap_context.destination
     vacating = check_admission(context, destination, server, options, names, needs_staging=needs_staging)
@@ -370,7 +386,10 @@ def execute(context: EngineContext, target: PreparedRestore, source: RestoreSour
 def _resume_timescale_jobs(
     context: EngineContext, target: PreparedRestore, items: Sequence[DatabaseRestore]
 ) -> None:
-    """Restart TimescaleDB's job scheduler in `items`. A swap terminates it, even a swap that fails."""
+    """Restart TimescaleDB's job scheduler in `items`, unless the server is a disposable scratch server.
+
+    A swap terminates the scheduler along with all sessions, even a swap that fails.
+    """
     destination = target.swap_context.destination
     if not destination.disposable:
         timescale.resume(context, destination.login, [item.name for item in items if timescale.uses(item)])
@@ -398,6 +417,7 @@ def _exchanges(context: EngineContext, target: PreparedRestore) -> tuple[Databas
     for item in target.items:
         loaded = databases.get(item.loaded_as)
         mark = new_mark(context.run.id, item.name)
+        # Under the application's name, only our mark in the comment shows that it is the database we loaded.
         if loaded is None or (item.loaded_as == item.name and loaded["comment"] != mark):
             raise RunFailed(
                 f"database {item.loaded_as} was dropped or replaced meanwhile; nothing was swapped",
@@ -474,7 +494,11 @@ def _memberships_to_grant(
 def split_memberships(
     missing: Sequence[Mapping[str, Any]], new_roles: Sequence[str]
 ) -> tuple[list[Mapping[str, Any]], list[Mapping[str, Any]]]:
-    """Split memberships into those that involve a new role, which are granted, and the others."""
+    """Split the role memberships that the server is `missing` into those to grant and those to leave out.
+
+    Only a membership that involves one of the `new_roles` is granted. Between two existing roles, it was
+    revoked since the backup.
+    """
     grants = [row for row in missing if row["role"] in new_roles or row["member"] in new_roles]
     return grants, [row for row in missing if row not in grants]
 
@@ -514,10 +538,11 @@ def _build_item(
 
 
 def _owner_search_path(entry: Mapping[str, Any], roles: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
-    """Return the schemas in the search path of the database's owner. The load appends the default path.
+    """Return the schemas in the search path of a database's owner, from the database's manifest `entry`.
 
-    The owner's setting in this database wins over its general setting. Without either, the path is the
-    schema that is named after the owner.
+    The load uses them, followed by the default path, so that functions with unqualified names work. The
+    owner's setting in this database wins over its general setting. Without either, the path is the schema
+    that is named after the owner.
     """
     owner = entry["owner"]
     in_database = [row["config"] for row in entry["settings"] if row["role"] == owner]
@@ -532,9 +557,9 @@ def _owner_search_path(entry: Mapping[str, Any], roles: Sequence[Mapping[str, An
 
 
 def kept_name(job: str, number: int, name: str) -> str:
-    """Return the name under which a replaced database is kept.
+    """Return the name under which the replaced database `name` is kept. `job` is the run's start time.
 
-    It ends in `number` instead of `name` if PostgreSQL would otherwise truncate it.
+    If PostgreSQL would truncate the result, the database's `number` within the run is used instead of `name`.
     """
     kept = f"{OLD_PREFIX}{job}_{name}"
     return kept if len(kept.encode()) <= NAME_BYTES else f"{OLD_PREFIX}{job}_{number}"
@@ -583,6 +608,7 @@ def _scope_notes(
 def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Sequence[str]) -> list[str]:
     """Return the plan's notes about what a restore of the `wanted` databases does not bring back."""
     notes = []
+    # What the backup's login could not read.
     if unseen := catalog.get("unseen"):
         notes.append(f"not in the snapshot, which no superuser has made: {'; '.join(unseen)}")
     left_out: list[str] = []

@@ -152,11 +152,12 @@ def check_live(
 
 
 def check_swappable(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collection[str] = ()) -> None:
-    """Refuse a live database that this login cannot rename, or that other objects are bound to.
+    """Refuse to replace a `live` database that this login cannot rename, or that other objects are bound to.
 
-    Prepared transactions, logical slots and subscriptions would stay with the replaced database. There are
-    two exceptions. A `copy` may replace a database whose subscriptions are switched off, as its own are.
-    Subscriptions that the restore `resumed` need their slots, so they only have to be disabled.
+    Prepared transactions, logical slots and subscriptions would stay with the replaced database. Two kinds of
+    subscriptions are tolerated. If a `copy` is restored: those that are disabled and have no slot, as an
+    earlier copy leaves them. And those that will be `resumed` in the restored database: it needs their slots,
+    so they only have to be disabled.
     """
     spared = set(resumed)
     if copy:
@@ -220,6 +221,7 @@ def check_needs(
         note = "AS SUPERUSER: all code in the dump runs with superuser rights, in this database and in others"
         return [note] if destination.login.superuser else []
     check_restricts(destination)
+    # With --force, a login that is no superuser leaves out what it cannot create.
     if destination.login.superuser or not options.force:
         _check_needs_no_superuser(destination, server, items)
     return []
@@ -237,9 +239,11 @@ def check_restricts(destination: Destination) -> None:
 
 
 def disables_file_fdw(destination: Destination, item: DatabaseRestore) -> bool:
-    """Whether file_fdw is disabled, so that the loading role may define its tables but cannot read a file.
+    """Return whether the load of `item` should disable the extension file_fdw.
 
-    That suits only a scratch server, and only if no materialized view may need the files.
+    The unprivileged role that loads the dump may then define file_fdw tables, which normally needs
+    privileges, but cannot read a file. This is done only in a disposable scratch server, and only if no
+    materialized view may need the files.
     """
     return destination.disposable and not item.may_have("materialized_views")
 
@@ -247,7 +251,11 @@ def disables_file_fdw(destination: Destination, item: DatabaseRestore) -> bool:
 def _check_needs_no_superuser(
     destination: Destination, server: ServerSurvey, items: Iterable[DatabaseRestore]
 ) -> None:
-    """Refuse a database that has objects which only a superuser can create."""
+    """Refuse a database that has objects which only a superuser can create.
+
+    The manifest lists them under "superuser". A superuser's login is refused too, because it loads the dump
+    through an unprivileged role; only publications are no obstacle to it.
+    """
     login = destination.login
     hint = SUPERUSER_HINT
     if not login.superuser:
@@ -270,6 +278,8 @@ def _privileged_extensions(server: ServerSurvey, item: DatabaseRestore) -> list[
 
     They only add detail to a refusal and never cause one, because the load creates them itself.
     """
+    # "outside": its schema is public, pg_catalog or its own. "config": it has configuration tables.
+    # `server.extensions` says whether the owner of a database may create it.
     return [
         f"extension {row['name']} in schema {row['schema']}"
         for row in item.entry["extensions"]

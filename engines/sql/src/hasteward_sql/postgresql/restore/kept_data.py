@@ -35,15 +35,17 @@ def list_kept(context: EngineContext, destination: Destination) -> tuple[KeptDat
 
 
 def in_use(context: EngineContext, destination: Destination, chosen: Sequence[KeptData]) -> dict[str, str]:
-    """Return, by name, why discarding some of `chosen` could lose data: later writes, or no other copy.
+    """Return, by name, why discarding some of the `chosen` kept databases and tables could lose data.
 
-    A database with open sessions is not searched for writes, because `discard` refuses it even if forced.
+    Either it was written to after a restore set it aside, or that restore did not finish and it may be the
+    only copy. Cases that `discard` refuses even if forced, such as open sessions, are not reported.
     """
     login = destination.login
     server = survey(context, login)
     tables = {str(table): table for table in added_tables(context, login, server).values()}
     reasons = {}
     for data in chosen:
+        # The database's former name, if it was set aside for a load that did not finish.
         name = _vacated_name(server, data)
         if name and _is_complete(server, name) and not _is_restored(server, name):
             reasons[data.name] = f"its restore did not finish, and it may be the only copy of {name}"
@@ -65,7 +67,10 @@ def in_use(context: EngineContext, destination: Destination, chosen: Sequence[Ke
 
 
 def discard(context: EngineContext, destination: Destination, chosen: Sequence[KeptData]) -> None:
-    """Lock the server and drop the `chosen` kept data. An incomplete database only loses its mark."""
+    """Lock the server and drop the `chosen` databases and tables that restores have kept.
+
+    A half-loaded database under a user's name is never dropped. It only loses its mark as incomplete.
+    """
     with lock_server(context, destination) as locked:
         discard_actions = dict(_kept_with_actions(context, destination, locked.survey))
         require_listed(chosen, discard_actions)
@@ -96,9 +101,9 @@ def _check_unused(server: ServerSurvey, chosen: Sequence[KeptData]) -> None:
 
 
 def _check_not_only_copy(server: ServerSurvey, chosen: Sequence[KeptData]) -> None:
-    """Refuse to discard a database that was set aside for an unfinished load.
+    """Refuse to discard a database that was set aside for a load which did not finish.
 
-    It is the only complete copy.
+    While the database of its former name is missing or half loaded, it is the only complete copy.
     """
     for data in chosen:
         name = _vacated_name(server, data)
@@ -111,10 +116,13 @@ def _check_not_only_copy(server: ServerSurvey, chosen: Sequence[KeptData]) -> No
 
 
 def _vacated_name(server: ServerSurvey, data: KeptData) -> str | None:
-    """Return the former name of a database that was set aside for a load which did not finish."""
+    """Return the former name of `data` if it was set aside for a load that did not finish; otherwise None.
+
+    A restore that cannot load under a temporary name renames the live database before the load.
+    """
     database = server.databases.get(data.name)
     kept = read_kept(data.name, database.kept) if database else None
-    # The swap at the end of the load records the successor.
+    # A finished load records its database as the successor. An undo may set one aside without a successor.
     return kept.database if kept and kept.successor is None and not kept.swap.undo else None
 
 
@@ -125,12 +133,13 @@ def _is_complete(server: ServerSurvey, name: str) -> bool:
 
 
 def _is_restored(server: ServerSurvey, name: str) -> bool:
-    """Return whether a recorded swap has made the database `name` live.
+    """Return whether a finished restore or undo has put the live database `name` in place.
 
     That it exists proves nothing: an application may have created an empty database of that name.
     """
     oid = server.databases[name].oid
     for swap, replaced in swaps_of(server).values():
+        # The swap has either added it under a free name, or replaced another database with it.
         if swap.free.get(name) == oid or any(kept.successor == oid for kept in replaced):
             return True
     return False
@@ -154,6 +163,7 @@ def _kept_with_actions(
         added = table.added
         is_set_aside = added.name.startswith(OLD_PREFIX)
         if is_set_aside and server.share.owns(table.database, restores.subjects.get(added.run)):
+            # It holds either the replaced rows of a table, or a table that an undo has renamed.
             former = added.rows_of.name if added.rows_of else added.former
             data = KeptData(name, f"table {former}", added.run, added.job, size=table.size)
             yield data, partial(_drop_table, table=table)
@@ -162,7 +172,11 @@ def _kept_with_actions(
 def _kept_databases(
     server: ServerSurvey, leftover: Leftovers, restores: Restores
 ) -> Iterator[tuple[KeptData, _Discard]]:
-    """Yield the cluster's leftover, incomplete and replaced databases, each with a function to discard it."""
+    """Yield the cluster's leftover, incomplete and replaced databases, each with a function to discard it.
+
+    Leftovers of interrupted runs and replaced databases are dropped. An incomplete database has a user's
+    name, so it only loses its mark. On a server that several clusters share, the others' data is left out.
+    """
     start_times = {entry.run: entry.when for entry in restores.entries}
     share = server.share
     subjects = restores.subjects
@@ -196,12 +210,13 @@ def _job_in(text: str) -> str:
 
 
 def _drop_table(locked: LockedServer, table: LiveTable) -> None:
-    """Drop a kept table and its entry in the record.
+    """Drop a kept table, and remove it from the server's record of restores.
 
     This fails if a view depends on it: there is no CASCADE.
     """
     record = locked.record.without_table(table.added)
     script = table.statement("DROP")
+    # A table that holds replaced rows has a schema of its own.
     if table.added.rows_of:
         script += f"DROP SCHEMA {identifier(table.schema)};\n"
     locked.commit(record, script, f"dropping {table}", database=table.database)

@@ -53,8 +53,8 @@ class Destination:
     `client` is the version of its psql. `login_hosts` are the hosts through which a role with a password can
     log in; "" is psql's default connection.
 
-    If it is `disposable`, the content of a database is loaded in one transaction. With ``wal_level=minimal``
-    its rows are then not written to the WAL, but all its objects stay locked until the end.
+    A `disposable` server is a scratch server. It loads the content of a database in one transaction: with
+    ``wal_level=minimal`` the rows are then not written to the WAL, but all objects stay locked until the end.
     """
 
     cluster: ClusterRef
@@ -179,9 +179,9 @@ class ServerSurvey:
         return RestoreRecord.of(holder.kept if holder else None)
 
     def knows(self, setting: str) -> bool:
-        """Return whether the server has the parameter of ``name=value``.
+        """Return whether this server's version has the parameter of a ``name=value`` `setting`.
 
-        Custom names, with a dot, always pass.
+        A name with a dot always passes, because the server accepts any custom parameter.
         """
         name = setting.partition("=")[0]
         return "." in name or name in self.parameters
@@ -213,6 +213,7 @@ class DatabaseRestore:
     def subscriptions(self) -> list[str]:
         """The names of the dumped subscriptions, from manifest entries such as ``subscription "Orders"``."""
         names = []
+        # The manifest lists them among the objects that only a superuser can create.
         for description in self.entry["superuser"]:
             kind, _, quoted_name = description.partition(" ")
             if kind == "subscription":
@@ -221,11 +222,17 @@ class DatabaseRestore:
 
     @property
     def one_moment(self) -> bool:
-        """Whether `entry` and the ``rights`` section were read in the dump's snapshot, and so match it."""
+        """Whether the backup read its object counts and privileges in the dump's own transaction snapshot.
+
+        Only then are they sure to match the dump. Older backups read them separately.
+        """
         return bool(self.entry.get("one_moment"))
 
     def may_have(self, kind: str) -> bool:
-        """Return whether the dump may have objects of this `kind`: True unless a reliable count is zero."""
+        """Return whether the dump may have objects of this `kind`, such as "triggers".
+
+        False only if the backup has counted none, and has counted at the same moment as it dumped.
+        """
         if not self.one_moment:
             return True
         counts = self.entry["counts"] or {}
@@ -238,20 +245,19 @@ class DatabaseRestore:
 
     @property
     def loaded_as(self) -> str:
-        """The name of the database while it is loaded.
+        """The name of the database while it is loaded: the temporary name, or already the final name.
 
-        This is its original name if that is free, because extensions and functions may depend on it.
-        Otherwise it is the temporary name; also with pg_cron, which would find the database and run its jobs
-        too early.
+        The final name is used if it is free and is the name in the dump, because extensions and functions may
+        depend on it. Never with pg_cron, which would find the database and run its jobs too early.
         """
         can_use_own_name = (self.live is None or self.vacates) and self.name == self.dumped_as
         return self.name if can_use_own_name and not self.uses(CRON) else self.new_name
 
     @property
     def failed_name(self) -> str:
-        """The name under which the partly loaded database is kept if a load under its own name fails.
+        """The name under which the partly loaded database is kept if a load under its final name fails.
 
-        If the live database was set aside before the load, that already has `old_name`.
+        That is `old_name`, unless the live database was set aside before the load (`vacates`) and has it.
         """
         return f"{OLD_PREFIX}{self.new_name.removeprefix(NEW_PREFIX)}_part" if self.vacates else self.old_name
 
@@ -270,7 +276,7 @@ class Leftovers:
     unwanted: tuple[str, ...] = ()
     #: Temporary loading roles.
     roles: tuple[str, ...] = ()
-    #: Half-loaded tables, each after the name of its database.
+    #: Half-loaded tables, as pairs of the database's name and the table.
     tables: tuple[tuple[str, AddedTable], ...] = ()
 
     @property
@@ -319,7 +325,9 @@ class PreparedRestore:
     swap_context: SwapContext
     items: tuple[DatabaseRestore, ...]
     new_roles: tuple[str, ...]
+    #: The keys of the snapshot's sections that create the `new_roles` and their settings.
     role_keys: tuple[str, ...]
+    #: The role memberships to grant.
     grants: tuple[Mapping[str, Any], ...]
     leftovers: Leftovers
     tablespaces: tuple[str, ...]

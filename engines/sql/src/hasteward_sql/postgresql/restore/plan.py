@@ -120,9 +120,9 @@ def replica_steps(*, has_replicas: bool) -> list[Step]:
 
 
 def leftover_steps(names: Sequence[str]) -> list[Step]:
-    """Return the plan's step that drops the leftovers `names`; no step if there are none.
+    """Return the plan's step that drops `names`, which an earlier run has left; no step if there are none.
 
-    Their run is called "unfinished", because it may still be alive until this run holds the Lease.
+    The text says "unfinished", not "interrupted": a plan is made without the lock, so that run may be alive.
     """
     step = Step(f"drop what an unfinished run left: {', '.join(names)}", Reversal.FORWARD_ONLY)
     return [step] if names else []

@@ -53,6 +53,7 @@ def undo_restore(
     """Undo the restore of `run`; if `run` is "", the last restore, even if it was interrupted.
 
     Depending on what that run did, this drops its leftovers, reverts a table, or swaps databases back.
+    `notes_for` is the calling engine's check of the databases to swap; it refuses or returns notes.
     """
     server = survey(context, destination.login)
     require_free(context, destination.login, server.holders)
@@ -61,6 +62,7 @@ def undo_restore(
     restores = restores_of(server)
     swaps = swaps_of(server)
     leftover, _ = find_leftovers(server)
+    # An undo does not drop the replaced databases that --no-keep-old has failed to drop.
     half_loaded = replace(leftover, unwanted=())
     own_restores = restores.within(context.share)
 
@@ -70,6 +72,7 @@ def undo_restore(
     else:
         earlier_runs = {entry.run for entry in own_restores.entries[:-1]}
         interrupted -= earlier_runs
+    # A run that died before any swap has made nothing live, so only its leftovers have to go.
     if interrupted and interrupted.isdisjoint(swaps):
         return _undo_interrupted(context, destination, server, half_loaded, max(interrupted))
 
@@ -152,6 +155,7 @@ def _check_renamable(
         returning = server.databases[exchange.incoming.name] if exchange.incoming else None
         for database in (exchange.outgoing, returning):
             if database is not None:
+                # `copy` tolerates subscriptions that are disabled and have no slot.
                 check_swappable(destination.texts, database, copy=True)
                 notes += blocker_notes(database.lock_holders)
     return notes
@@ -224,6 +228,7 @@ def _reverse_exchanges(
         )
         old_name = kept_name(job, number, kept.database)
         exchanges.append(DatabaseExchange(kept.database, incoming, live, old_name))
+    # These databases replaced nothing. Each is set aside if it is still the one that the swap added.
     for number, (name, oid) in enumerate(sorted(swap.free.items()), len(exchanges) + 1):
         live = server.databases.get(name)
         if live is not None and live.oid == oid:

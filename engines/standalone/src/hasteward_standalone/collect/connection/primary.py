@@ -54,9 +54,10 @@ _Answers = Mapping[str, _Answer | HastewardError]
 
 
 def find_server(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings) -> Server:
-    """Log in to the server of this run. Raise Refused unless several members have exactly one primary.
+    """Log in to this run's PostgreSQL server: the only one that the options name, or the primary of several.
 
-    The primary is chosen once, so that a run never checks one server and then changes another.
+    Raises Refused if several members do not have exactly one primary. The choice, or that refusal, is
+    remembered, so that a run never checks one server and then changes another.
     """
     key = ("primary", cluster)
     earlier = context.memo.get(key)
@@ -74,6 +75,7 @@ def find_server(context: EngineContext, cluster: ClusterRef, wanted: StandaloneS
             raise
     else:
         server = postgresql_server(context, cluster, wanted, find_place(context, cluster, wanted))
+        # A StatefulSet's name leads to its first pod. If that is a standby, another pod may be the primary.
         sibling = _primary_sibling(context, cluster, wanted, server)
         if sibling is None:
             return server
@@ -114,6 +116,7 @@ def _connect_in_pod(
 
 
 def _with_short_stall_timeout(context: EngineContext) -> EngineContext:
+    """Return `context` with a short stall timeout, so that a member that hangs does not hold up the run."""
     stall_seconds = min(_STALL_SECONDS, context.tuning.stall_seconds)
     return replace(context, tuning=replace(context.tuning, stall_seconds=stall_seconds))
 
@@ -161,9 +164,10 @@ def _primary_among(context: EngineContext, answers: _Answers) -> Server:
 def _primary_sibling(
     context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings, first: Server
 ) -> Server | None:
-    """If a StatefulSet's name has led to a standby in its first pod, return the primary in another pod.
+    """If a StatefulSet's name has led to a standby in its `first` pod, return the primary in another pod.
 
-    The pods may also be unrelated servers, or all be standbys. Then the name stands for the first pod.
+    None means that `first` is to be used: it is no such standby, no single primary was found, or the primary
+    is an unrelated server.
     """
     name = wanted.pod or cluster.name
     where = first.login.place

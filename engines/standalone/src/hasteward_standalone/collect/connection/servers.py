@@ -44,6 +44,7 @@ def _credentials(
     if not wanted.container_login:
         return wanted, read_password(context, cluster, wanted)
     names = login_variables(wanted.db_type)
+    # With a password of our own, the script tolerates a password file in the container that it cannot read.
     given = "given" if wanted.secret_file else "-"
     done = capture(context, where, ["sh", "-c", _VARIABLES, "sh", given, *names])
     if done.exit_status:
@@ -83,6 +84,7 @@ def mysql_server(
     secret = variables.get("MYSQL_PWD") or secret
 
     def log_in(address: Address, login_password: str = secret) -> mysql.Server:
+        """Connect to `address`. Fail now if the client lacks a CA, so that the system's CAs can be tried."""
         server = mysql.connect(context, where, user=wanted.user, password=login_password, address=address)
         if address.tls is Tls.VERIFY and not address.ca and server.client == "mysql":
             server.plain(context, "DO 1")  # the first query may have used MariaDB's client, which needs no CA
@@ -92,8 +94,8 @@ def mysql_server(
         return with_system_cas(context, where, wanted.address, log_in)
     except RunFailed as error:
         if wanted.container_login and secret and not wanted.secret_file and "ERROR 1045 " in error.message:
-            # In linuxserver's image the password is that of root@'%', and root@localhost has none. Elsewhere
-            # this may log in as the anonymous user.
+            # Access was denied, so try without a password: in linuxserver's image it is that of root@'%', and
+            # root@localhost has none. Elsewhere this may log in as the anonymous user, hence the check.
             with contextlib.suppress(RunFailed):
                 server = log_in(wanted.address, "")
                 if server.privileges.unlimited:
@@ -113,5 +115,6 @@ def mongo_client(
         raise InvalidInput(
             "a user of MongoDB needs a password", hint=login_hint(where, given=False), code="option.invalid"
         )
+    # The default user applies only to a login with a password.
     user = wanted.user if secret else wanted.db_user
     return Client(where, find_tools(context, where), wanted.address, user, secret, wanted.auth_database)

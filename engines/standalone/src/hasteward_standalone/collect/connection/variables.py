@@ -57,12 +57,15 @@ _CONNECTION = re.compile(rb"^\s*(?:!include|(?:loose[-_])?(?:host|port|socket|us
 def apply_environment(
     context: EngineContext, wanted: StandaloneSettings, where: Place
 ) -> tuple[StandaloneSettings, dict[str, str]]:
-    """Fill missing options from variables such as PGHOST.
+    """Fill missing options from variables such as PGHOST in our environment, which no client inherits.
 
     Return the completed options, and the other variables to pass to the client. The variables apply only to
-    client programs of this machine; elsewhere they cause a warning or InvalidInput.
+    client programs that run directly on this machine. In a pod or behind a ``--via`` prefix they cause a
+    warning, or InvalidInput if they name another server.
     """
     is_postgres = wanted.db_type is DbType.POSTGRES
+    # `options` maps variables to options. The `dropped` variables would override ours, and are never passed
+    # on.
     options, dropped = (_POSTGRESQL, _DROPPED_POSTGRESQL) if is_postgres else (_MYSQL, _DROPPED_MYSQL)
     names = [name for name, option in options.items() if not getattr(wanted, option)]
     names += dropped
@@ -109,7 +112,10 @@ def options_in(variables: Mapping[str, str], kind: DbType) -> dict[str, str]:
 
 
 def _is_connection_variable(options: dict[str, str], name: str) -> bool:
-    """Return whether the variable `name` stands for the host, the port or the user."""
+    """Return whether the variable `name` stands for the host, the port or the user.
+
+    `options` maps variables to options: db_host, db_port, db_user, or secret_file for a password.
+    """
     return options.get(name, "").startswith("db_")
 
 
@@ -133,18 +139,26 @@ def _check_unused(
             hint=f"unset {' '.join(conflicting)}   # and give {', '.join(flags) or 'options'} if needed",
             code="option.variable",
         )
+    # A PGUSER that has passed the check names the user that logs in anyway.
     _warn_of_unused(context, str(where), [name for name in lost if name != "PGUSER"])
 
 
 def _value_in(context: EngineContext, where: HostRef, name: str) -> str:
-    """Return a variable's value behind the command prefix; "" without a prefix, where none is inherited."""
+    """Return the value that the environment variable `name` has for the client programs in `where`.
+
+    Without a command prefix such as ``ssh HOST`` it is "", because our child processes do not inherit it.
+    """
     return os.fsdecode(capture(context, where, ["printenv", name]).stdout)[:-1] if where.prefix else ""
 
 
 def _names_another(wanted: StandaloneSettings, name: str, our_value: str, client_value: str) -> bool:
-    """Return whether our value of a variable may name another server or user than the client's value does."""
+    """Return whether ignoring the environment variable `name` could lead to another server or user.
+
+    `our_value` is what the user has set for hasteward, and `client_value` what the client program will see.
+    """
     if name == "PGUSER":
         return our_value != wanted.user
+    # MYSQL_HOME and MARIADB_HOME matter if the my.cnf there may set a host, port, socket or user.
     if name.endswith("_HOME"):
         try:
             return bool(_CONNECTION.search(Path(our_value, "my.cnf").read_bytes()))
@@ -152,6 +166,7 @@ def _names_another(wanted: StandaloneSettings, name: str, our_value: str, client
             return False  # often it only says where the programs are installed
     if name == "PGHOSTADDR":
         client_value = client_value or wanted.db_host
+    # _DEFAULTS has the variables that can name a server, with the values that mean the default local server.
     if name not in _DEFAULTS or our_value == client_value:
         return False
     both_are_default = {our_value, client_value} <= {"", *_DEFAULTS[name]}

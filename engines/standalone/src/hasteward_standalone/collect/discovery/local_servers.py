@@ -48,6 +48,7 @@ def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
             process = _postmaster_pid(socket) or socket
             servers.setdefault(process, replace(listener, socket=str(socket)))
             sockets.setdefault(process, []).append(socket)
+    # `is_reached` tells whether a configured cluster connects to this server.
     kinds = [server.options["db_type"] for server in servers.values()]
     for process, server in servers.items():
         alone = kinds.count(server.options["db_type"]) == 1
@@ -89,8 +90,10 @@ def _is_reached(
     find it by default.
     """
     kind = DbType(str(server.options["db_type"]))
+    # MySQL and MariaDB share a layout, and count as one kind.
     if options.get("db_type") not in [alike for alike in DbType if LAYOUTS[alike] is LAYOUTS[kind]]:
         return False
+    # Behind a prefix, only its own NAME=value words count, as in "env PGPORT=5433".
     variables = dict(word.split("=", 1) for word in prefix if "=" in word) if prefix else os.environ
     given = options_in(variables, kind) | {name: str(value) for name, value in options.items() if value}
     host = given.get("db_host", "")
@@ -115,6 +118,7 @@ def _listens_at(server: LocalCluster, sockets: Sequence[Path], host: str, port: 
     if host.startswith("/"):
         paths = {os.path.realpath(path) for socket in sockets for path in (socket, socket.parent)}
         is_own_socket = os.path.realpath(host) in paths
+        # PostgreSQL servers can share a socket directory, so for them the port has to match too.
         if not is_own_socket or kind is not DbType.POSTGRES:
             return is_own_socket
     elif {",", "/"} & set(host):
@@ -124,7 +128,8 @@ def _listens_at(server: LocalCluster, sockets: Sequence[Path], host: str, port: 
     default_port = str(_USUAL_PORTS[kind])
     if server_port := server.options.get("db_port"):
         return str(server_port) == (port or default_port) or (alone and not port)
-    # MySQL's socket does not tell its port
+    # MySQL's socket does not tell its port. Assume that only the server on the usual socket has the usual
+    # port.
     has_default_socket = bool(_USUAL_MYSQL.fullmatch(server.socket))
     wants_default_port = port in {"", default_port}
     return alone or has_default_socket == wants_default_port
@@ -180,9 +185,10 @@ def _server_at(socket: Path, owner: str) -> LocalCluster | None:
 
 
 def as_patroni_member(server: LocalCluster, socket: Path) -> LocalCluster:
-    """If Patroni runs the server, return it with the names that all members share; otherwise unchanged.
+    """If Patroni runs the server, name it after its Patroni cluster; otherwise return it unchanged.
 
-    Unrelated clusters often have the same scope, so the namespace ends like the system identifier.
+    All members then store backups under one name, and only the primary runs jobs. Unrelated clusters often
+    have the same name (scope), so the namespace gets the last digits of the system identifier.
     """
     try:
         lock_lines = Path(f"{socket}.lock").read_text(encoding="utf-8", errors="replace").splitlines()

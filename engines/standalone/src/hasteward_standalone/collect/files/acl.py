@@ -17,9 +17,9 @@ _KIND_OF_TAG = {_USER_TAG: USER, _GROUP_TAG: GROUP}
 
 
 def acl_owners(path: str, status: os.stat_result) -> set[tuple[int, int]]:
-    """Return the users and groups that a file's ACLs name, as (uid, gid) pairs.
+    """Return the users and groups that a file's ACLs name, as (uid, gid) pairs like the owners of files.
 
-    The other half of each pair is the file's own group or user.
+    An ACL entry has only a user or a group, so the file's own group or user completes the pair.
     """
     if not hasattr(os, "listxattr"):
         return set()  # not Linux
@@ -39,10 +39,10 @@ def acl_owners(path: str, status: os.stat_result) -> set[tuple[int, int]]:
 
 
 def renumbered_acl(acl: bytes, new_ids: Mapping[tuple[str, int], int]) -> bytes:
-    """Return the ACL with its user and group ids replaced. `new_ids` maps (kind, saved id) to the new id.
+    """Return a binary POSIX ACL with the ids that its users and groups have on this machine.
 
-    An id may occur only once. If an account has taken the id of a missing account, it keeps its own
-    permissions.
+    `new_ids` maps (kind, saved id) to the new id. An id may occur only once: if a new id equals the id of an
+    entry that is not renumbered, the renumbered entry wins.
     """
     unchanged = {}
     changed = {}

@@ -43,6 +43,7 @@ class TarEntry:
             header.linkname = f"{prefix}/{self.link}"
         if header.isreg():
             header.type = tarfile.REGTYPE  # a sparse file is written in full
+        # Old pax headers would override the new name and size.
         header.pax_headers = {
             name: value for name, value in header.pax_headers.items() if not name.startswith(_REWRITTEN)
         }
@@ -62,6 +63,7 @@ class DirectoryBackup:
     """
 
     def __init__(self, source: RestoreSource) -> None:
+        """Open a backup that is either a restic `tree`, or a stream with a tar section for each directory."""
         self.source = source
         self.catalog = source.manifest.catalog
         self.tree = source if isinstance(source, TreeSource) else None
@@ -80,8 +82,9 @@ class DirectoryBackup:
         return str(self.catalog["directories"].get(name) or self.catalog["copies"][name])
 
     def sections(self, names: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
-        """Read the named directories and SQLite copies from a streamed backup, each copy after its
-        directory.
+        """Read the named directories and SQLite copies from a backup that is a stream of sections.
+
+        Each copy comes after its directory.
         """
         return self.source.read([self._sections[name].key for name in names])
 
@@ -97,7 +100,10 @@ class DirectoryBackup:
                 yield name, chunks
 
     def entries(self, folder: str, chunks: Chunks) -> Iterator[TarEntry]:
-        """Yield the entries in the tar of `folder`. Read each entry's content before requesting the next."""
+        """Yield the entries in the tar of `folder`. Read each entry's content before requesting the next.
+
+        `chunks` are read to their end, also after a tar error, because that verifies their digest.
+        """
         root = self.place(folder).lstrip("/") if self.tree else "."
         stream = _Stream(iter(chunks))
         try:
@@ -120,6 +126,7 @@ class DirectoryBackup:
         Names begin with ``./``. Raise InvalidInput if a hard link is wanted without the file that it links
         to.
         """
+        # A directory is held back until something in it is wanted. The top directory has the path "".
         pending_parents: list[TarEntry] = []
         for entry in self.entries(folder, chunks):
             pending_parents = [

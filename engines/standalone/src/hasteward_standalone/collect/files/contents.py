@@ -24,6 +24,7 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
     has_dots = "." in names or ".." in names
     items = () if has_dots else _items(saved, path, recursive=recursive)
     listed_place = (path,) if path else ()
+    # The tuple names the options with which a restore selects a part of this backup.
     return Contents("files", listed_place, items, ("include_path", *_INTO), ordered=bool(saved.tree))
 
 
@@ -49,9 +50,11 @@ class _DirectoryListing:
     """Builds the listing of one saved directory, with the options that restore each item."""
 
     def __init__(self, saved: DirectoryBackup, root: str) -> None:
+        """Prepare to list the saved directory `root`, and choose the ``--path`` values that restore it."""
         self._saved = saved
         self._root = root
-        # A restore refuses an --exclude-path that is in none of its directories. Then all must be named.
+        # A restore refuses an --exclude-path that is in none of its directories. So if an exclusion of the
+        # backup lies outside `root`, the restore has to name all saved directories.
         restores_alone = all(Patterns.of([pattern], root) for pattern in saved.source.manifest.excluded)
         self._paths = (root,) if restores_alone else tuple(saved.sizes)
         self._sqlite_saved_as_files = set(saved.catalog.get("sqlite_as_files") or ())
@@ -60,6 +63,7 @@ class _DirectoryListing:
         """Return the item for the saved directory itself, with the options that restore it alone."""
         root = self._root
         restore = {"path": self._paths}
+        # If --path has to name other directories too, --include-path narrows the restore to this directory.
         if self._paths != (root,):
             restore["include_path"] = (f"{escaped(root)}/*",)
         size = self._saved.sizes[root]
@@ -103,10 +107,9 @@ class _DirectoryListing:
 
 
 def saved_nodes(saved: DirectoryBackup, root: str, path: str, *, recursive: bool) -> Iterator[TreeNode]:
-    """Yield `path` and its contents as the backup has them. `root` is the saved directory that contains
-    it.
-    """
+    """Yield `path` and its contents from a backup. `root` is the saved directory that contains `path`."""
     if saved.tree:
+        # A restic tree has the directory under its path with links resolved, so the paths are translated.
         stored = saved.place(root)
         for node in saved.tree.list_path(stored + path.removeprefix(root), recursive=recursive):
             yield node if stored == root else node._replace(path=root + node.path.removeprefix(stored))

@@ -11,7 +11,10 @@ FSTAB = Path("/etc/fstab")
 
 
 def unmounted_volume(path: str) -> str:
-    """Return the mount point at or above `path` that fstab lists but is not mounted; "" if there is none."""
+    """Return the mount point at or above `path` that fstab lists but is not mounted; "" if there is none.
+
+    A directory that seems lost may only be on that volume. Restoring it would write to the wrong disk.
+    """
     real = Path(os.path.realpath(path))
     above = {real, *real.parents[:-1]}
     with suppress(OSError):

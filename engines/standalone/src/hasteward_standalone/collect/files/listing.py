@@ -27,7 +27,10 @@ _ACL_ENTRIES = 10_000
 
 
 def is_here(where: Place) -> bool:
-    """Return whether this process sees the same files as commands in `where`, with the same permissions."""
+    """Return whether this process sees the same files as commands in `where`, with the same permissions.
+
+    It does on this machine: without a command prefix such as ``ssh HOST``, or in a local scratch folder.
+    """
     return isinstance(where, HostRef) and (where.scratch or not where.prefix)
 
 
@@ -66,9 +69,10 @@ class Finder:
 
 
 def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count: int) -> None:
-    """Record an entry's owner, and the users and groups in its ACLs.
+    """Add a file's owner, and the users and groups in its ACLs, to the directory's `outline`.
 
-    To keep large trees fast, the ACLs of files are read only for the first entries.
+    `entry_count` counts the entries walked so far. Past a limit, only the ACLs of directories are read, which
+    files usually inherit. That keeps large trees fast.
     """
     outline.owners.add((status.st_uid, status.st_gid))
     if entry_count <= _ACL_ENTRIES or stat.S_ISDIR(status.st_mode):

@@ -71,7 +71,8 @@ def find_parts(
 ) -> DirectoryParts:
     """Divide a directory at its mounts into parts, each listed before the parts below it.
 
-    `staying` are relative paths that a restore leaves alone, so a volume there does not become a part.
+    A mount point cannot be renamed, so a restore swaps the entries of each part separately. `staying` are
+    relative paths that it leaves alone, so a volume there does not become a part.
     """
     mounts = _read_mounts(context, where, folder, staying)
     if not mounts:
@@ -86,9 +87,10 @@ def find_parts(
 
 
 def _read_mounts(context: EngineContext, where: Place, folder: str, staying: Sequence[str]) -> list[str]:
-    """Return the relative paths of the mounts in `folder`, and of an unreadable lost+found.
+    """Return the relative paths in `folder` that a restore cannot move: mounts, and an unreadable lost+found.
 
-    A mount inside a `staying` path is represented by that path. Mounts in hasteward's folders are ignored.
+    A mount inside a path that the restore leaves alone (`staying`) is represented by that path. Mounts in
+    hasteward's own folders are ignored.
     """
     answer = capture(context, where, ["sh", "-c", _LIST, "sh", folder])
     real, *lines = answer.stdout.decode("utf-8", "surrogateescape").splitlines() or [""]
@@ -103,9 +105,10 @@ def _read_mounts(context: EngineContext, where: Place, folder: str, staying: Seq
 
 
 def _divide(folder: str, replaceable: set[str], *, fixed: set[str]) -> DirectoryParts:
-    """Build a part for `folder`, for each `replaceable` volume, and for each directory above a mount.
+    """Divide `folder` into the directories that stay in place while a restore swaps their entries.
 
-    The `fixed` mounts are not replaced, and neither is anything below them. Both sets hold relative paths.
+    These parts are `folder`, each `replaceable` volume, and each directory above a mount. The `fixed` mounts
+    are not replaced, and neither is anything below them. Both sets hold relative paths.
     """
 
     def is_fixed(path: str) -> bool:
@@ -120,6 +123,7 @@ def _divide(folder: str, replaceable: set[str], *, fixed: set[str]) -> Directory
     parts = []
     for below in ["", *sorted(volumes | parents)]:
         path = str(PurePosixPath(folder, below)) if below else folder
+        # The entries of this part that must not be moved, as "/name/name/".
         stay = "/" + "".join(f"{name}/" for parent, _, name in unmoved if parent == below)
         parts.append(DirectoryPart(path, below, volume=below in volumes, stay=stay))
     left = tuple(str(PurePosixPath(folder, mount)) for mount in sorted(fixed))

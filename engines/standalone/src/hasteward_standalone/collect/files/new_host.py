@@ -37,9 +37,11 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
     """
     prefix = shlex.split(str(settings.get("via") or ""))
     if settings.get("db_type") != DbType.FILES or "exec" in prefix:  # a container's /etc is a volume
+        # One restore, without further options.
         return [{}]
     paths = layout(settings).selection or saved_folders(manifest)
     ids_differ = bool(changed_owners(manifest.catalog.get(OWNERS, {})))
+    # If users have other ids on this host, root gives the files to the users of the same names.
     by_name = ids_differ and not prefix and os.geteuid() == 0
     system = [path for path in paths if is_system_directory(path)]
     volumes = [path for path in paths if path not in system and is_container_storage(path)]
@@ -63,7 +65,10 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
 
 
 def is_system_directory(path: str) -> bool:
-    """Return whether replacing the directory could cost this machine its disks, programs or logins."""
+    """Return whether replacing the directory could cost this machine its disks, programs or logins.
+
+    It could if it is within a system directory, or contains one, a shared folder such as /home, or SSH keys.
+    """
     keys = (Path(account.pw_dir, ".ssh/authorized_keys") for account in pwd.getpwall())
     needed = [*map(Path, _SYSTEM + _SHARED), *filter(os.path.exists, keys)]
     for directory in (Path(path), Path(os.path.realpath(path))):
@@ -75,5 +80,8 @@ def is_system_directory(path: str) -> bool:
 
 
 def is_container_storage(path: str) -> bool:
-    """Return whether the ids of the files in the directory are those of containers."""
+    """Return whether the directory is in the storage of Docker or another container runtime.
+
+    Its files' user and group ids belong to containers, so a restore must not map them to this host's users.
+    """
     return any(Path(path).is_relative_to(storage) for storage in _CONTAINER_STORAGE)

@@ -61,9 +61,10 @@ def _name_in(token: re.Match[str]) -> QualifiedName | None:
 
 
 def names_in(statement: str, *, functions: bool = True) -> list[QualifiedName]:
-    """Return the qualified names in `statement` in order; without `functions`, skip those that are called.
+    """Return the qualified names in `statement` in order, to find the objects that it refers to.
 
-    Names in pg_catalog, in plain strings and in the bodies of functions are left out.
+    Without `functions`, names in function calls are skipped. Names in pg_catalog, in plain strings and in the
+    bodies of functions are always left out.
     """
     names = (_name_in(token) for token in _TOKEN.finditer(statement) if functions or not token["call"])
     return [name for name in names if name and name.schema != "pg_catalog"]

@@ -66,13 +66,17 @@ class ObjectPrivileges:
             whom = identifier(role) if grant.grantee else "PUBLIC"
             sql = f"GRANT {grant.privilege} ON {name.sql} TO {whom}{grant.option};"
             if grant.grantor:
+                # Grant as the original grantor if that works, and otherwise as the current role.
                 by_grantor = f"SET LOCAL ROLE {identifier(grant.grantor)}; {sql} SET LOCAL ROLE NONE;"
                 sql = f"DO {literal(attempt(by_grantor, sql))};"
             yield f"{sql}\n"
 
 
 def _maintain_grants(grants: list[Grant]) -> list[Grant]:
-    """Return a grant of MAINTAIN for each role that has all older table privileges from one grantor."""
+    """Return a grant of MAINTAIN for each role that has all seven older table privileges from one grantor.
+
+    Such a role had GRANT ALL, which includes MAINTAIN since PostgreSQL 17.
+    """
     # A privilege on a column, such as "SELECT (id)", does not count.
     counts = Counter((grant.grantee, grant.grantor) for grant in grants if grant.privilege.isalpha())
     grantees = [grantee for (grantee, _), count in counts.items() if count == _TABLE_PRIVILEGE_COUNT]
@@ -82,11 +86,15 @@ def _maintain_grants(grants: list[Grant]) -> list[Grant]:
 def read_privileges(
     section: Chunks, names: Collection[QualifiedName]
 ) -> dict[QualifiedName, ObjectPrivileges]:
-    """Return the owner and privileges of each of `names`. Reads the section ``rights`` to its end."""
+    """Return the owner and privileges of each of `names`, from a backup's ``rights`` `section`.
+
+    That section is SQL: ALTER ... OWNER TO, REVOKE and GRANT. It is read to its end.
+    """
     rights_by_name = {name: ObjectPrivileges() for name in names}
     for _, statement in parts(section):
         text = decoded(statement)
         if do_block := _IF_EXISTS.fullmatch(text):
+            # The statement is wrapped as DO 'BEGIN statement ...'.
             text = unquote(do_block[1]).replace("\\\\", "\\").removeprefix("BEGIN ")
         match = _OWNER.match(text) or _REVOKE.match(text) or _GRANT.match(text)
         if match is None:

@@ -71,9 +71,10 @@ class WholeTable:
         return sorted({name.schema for name in self.objects})
 
     def staged(self, own: str) -> dict[QualifiedName, QualifiedName]:
-        """Map each object to its name in a staging schema. These schemas are named `own` plus a number.
+        """Map each object to the temporary name under which it is built, before it is moved into place.
 
-        Each original schema gets its own staging schema, because two schemas may use the same name.
+        The staging schemas are named with the prefix `own` and a number. Each original schema gets its own,
+        because two schemas may have objects of the same name.
         """
         schemas = {schema: f"{own}_{number}" for number, schema in enumerate(self.schemas, 1)}
         return {name: QualifiedName(schemas[name.schema], name.name) for name in self.objects}
@@ -82,7 +83,8 @@ class WholeTable:
 def is_required(statement: str, *, force: bool) -> bool:
     """Return whether a restored table must not go live if `statement` fails.
 
-    With `force`, a permissive policy may fail: without it, users see fewer rows, never more.
+    Tables, sequences, partitions and row security are required; indexes, triggers and the like are not. With
+    `force`, a permissive policy may fail too: if it is missing, users see fewer rows, never more.
     """
     return bool(_REQUIRED.match(statement)) and not (force and _PERMISSIVE.match(statement))
 
@@ -95,9 +97,11 @@ class _NamedStatement(NamedTuple):
 
 
 def whole_table(table: TableDefinition, existing: Collection[QualifiedName] = ()) -> WholeTable:
-    """Collect the partitions, sequences, indexes, links and dependents of `table` from its dump.
+    """Collect from the dump what is needed to bring back the dropped `table`.
 
-    Sequences in `existing` are left out, because the database still has them.
+    That is its partitions, sequences and indexes, and its links to other tables: foreign keys, and partition
+    attachments (links without a `key`). Sequences in `existing` are left out, because the database still has
+    them.
     """
     named = []
     for statement in table.statements:
@@ -123,9 +127,10 @@ def whole_table(table: TableDefinition, existing: Collection[QualifiedName] = ()
 def _assign_statements(
     whole: WholeTable, named: Sequence[_NamedStatement], sequences: Mapping[QualifiedName, TableObjectKind]
 ) -> None:
-    """Add to `whole` the statements about its own objects, and list the other objects that depend on them.
+    """Sort the dump's statements (`named`) into `whole.statements` and `whole.dependents`.
 
-    The statements of links are skipped, because links are created separately.
+    Statements about the table's own objects will be replayed. Dependents, such as views, are only named in
+    the plan. Foreign keys and partition attachments (the links) are skipped: they are created separately.
     """
     link_statements = {link.statement for link in whole.links} | {link.comment for link in whole.links}
     # These views and functions depend on the table, and so does whatever uses them.
@@ -134,6 +139,7 @@ def _assign_statements(
         text = statement.text
         if text in link_statements:
             continue
+        # OWNED BY is replayed only for a restored sequence that belongs to one of this table's columns.
         if _OWNED_BY.match(text) and sequences.get(names[0]) is not TableObjectKind.SERIAL:
             continue
         # CREATE STATISTICS names its table last.
@@ -160,7 +166,10 @@ def _lineage(name: QualifiedName, parents: Mapping[QualifiedName, QualifiedName]
 def _sequences(
     named: Sequence[_NamedStatement], tables: Collection[QualifiedName]
 ) -> Iterator[tuple[QualifiedName, TableObjectKind]]:
-    """Yield the sequences that `tables` use. A sequence that a column owns is yielded again as `SERIAL`."""
+    """Yield the sequences that `tables` use or own, with their kinds, from the dump's statements (`named`).
+
+    A sequence that one of their columns owns may come twice. Its later kind, `SERIAL`, wins in a dict.
+    """
     used: set[QualifiedName] = set()
     for _, names in named:
         if names[0] in tables:

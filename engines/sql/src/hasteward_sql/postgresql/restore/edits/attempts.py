@@ -60,7 +60,8 @@ _LABEL = re.compile(rb"(?:\n    (?=ADD CONSTRAINT )|(?! AS\b| WITH )[^\n'(;])*")
 def note(text: str, notes: Notes = Notes.WARNINGS) -> str:
     """Return PL/pgSQL that appends the value of the SQL expression `text` to the session's notes.
 
-    A line that is there already is not repeated. Past the size limit, only "and more" is added.
+    A load collects tolerated failures there, in a setting, and prints them at its end. A line is never
+    repeated. Past the size limit, only "and more" is added.
     """
     line = f"CASE WHEN octet_length({notes.sql}) < {_NOTE_BYTES} THEN {text} ELSE 'and more' END || chr(10)"
     return (
@@ -86,10 +87,10 @@ def parse_report(output: str, tag: str) -> list[str]:
 
 
 def procedure(*, denied: bool) -> bytes:
-    """Return the SQL that defines the temporary procedure which `attempt` calls.
+    """Return the SQL that defines the temporary procedure through which a load runs statements that may fail.
 
-    The procedure runs a statement, and only notes the error if an object is missing. With `denied`, it also
-    tolerates a lack of privileges. No error is tolerated if the table in its third argument exists.
+    An error about a missing object is noted instead of raised; with `denied`, also a lack of privileges. The
+    argument ``of`` names a table that needs the statement: if that table exists, every error is raised.
     """
     tolerated = f"{_MISSING} OR {_DENIED}" if denied else _MISSING
     # A new error is raised, because the context of the original contains the whole statement.
@@ -154,6 +155,7 @@ class AttemptedContent:
             return statement
         copy = _COPY.fullmatch(statement)
         if copy and copy[1] not in self._created_tables:
+            # The dump has not created this table, so it belongs to an extension, which may be missing.
             statement = _attempted_rows(table=copy[1], columns=copy[2])
         elif not statement or _REQUIRED.match(statement):
             return statement
@@ -161,6 +163,7 @@ class AttemptedContent:
             self._unfinished = statement
             return b""
         elif not statement.startswith(b"DO "):  # A DO block from `skipped_objects` handles its own failure.
+            # Row security and partition attachments may fail only if their table does not exist.
             essential = _ESSENTIAL_TO_TABLE.match(statement)
             table = b"".join(essential.groups(b"")) if essential else b""
             statement = attempt(statement, label_of(statement), table)

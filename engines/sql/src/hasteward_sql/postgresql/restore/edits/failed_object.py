@@ -31,15 +31,19 @@ class FailedObject:
 
 
 class ObjectLines:
-    """The objects in the script of one session, by line. psql does not get the first `skipped` lines."""
+    """Maps the line numbers in psql's errors to the indexes, constraints and views of a session's script."""
 
     def __init__(self, encoding: str, *, skipped: int = 0) -> None:
+        """`encoding` is the dump's. psql does not get, and so does not count, the first `skipped` lines."""
         self._codec = codec_of(encoding)
         self._skipped = skipped
         self._objects: dict[int, OptionalObject] = {}
 
     def follow(self, script: Chunks) -> Iterator[bytes | memoryview]:
-        """Yield `script` unchanged, and remember on which line each index, constraint or view ends."""
+        """Yield `script` unchanged, and remember on which line each index, constraint or view ends.
+
+        psql's errors give only a line number, from which `failed_object` can then name the object.
+        """
         splitter = Splitter()
         line = -self._skipped
         for chunk in script:
@@ -47,6 +51,7 @@ class ObjectLines:
                 line += text.count(b"\n")
                 if part is not Part.STATEMENT:
                     continue
+                # A statement that may fail is wrapped in a CALL.
                 subject = created_object(text.removeprefix(ATTEMPT + b"E'"))
                 if subject:
                     self._objects[line] = subject

@@ -33,23 +33,26 @@ _DROP_IF_ADDABLE = (
 
 
 class PostponedChecks:
-    """An `Edit` that holds CHECKs back until `closing`, and passes all statements through `edit`.
-
-    With `keep_calls`, a table keeps its CHECKs if one calls a function: `load_triggers` lets its rows pass.
-    """
+    """An `Edit` that holds CHECKs back until `closing`, so that a CHECK can fail instead of the rows."""
 
     def __init__(self, edit: Edit, *, keep_calls: bool) -> None:
+        """Wrap `edit`, through which all statements pass afterwards, the postponed CHECKs too.
+
+        With `keep_calls`, a table keeps its CHECKs if one calls a function: event triggers defer those.
+        """
         self._edit = edit
         self._keep_calls = keep_calls
         self._checks: dict[ObjectName, bytes] = {}
+        #: The CHECKs that the dump itself adds with ALTER TABLE.
         self._separate: dict[ObjectName, bytes] = {}
         self._comments: list[bytes] = []
         self._domain_drops: list[bytes] = []
 
     def __call__(self, statement: bytes) -> bytes:
-        """Return the edited `statement` without its CHECKs.
+        """Return the dump's next `statement` without its CHECK constraints, edited by the wrapped edit.
 
-        They and their comments are saved for `closing`.
+        The CHECKs and their comments are saved, and `closing` adds them after the rows. A CHECK that rows
+        violate can then be skipped, instead of failing the COPY.
         """
         if statement.startswith(b"COPY "):
             return self.before_rows() + self._edit(statement)
@@ -67,13 +70,20 @@ class PostponedChecks:
         return self._edit(statement)
 
     def before_rows(self) -> bytes:
-        """Return the pending statements that drop the CHECKs of domains. They run once all tables exist."""
+        """Return the statements that drop the CHECKs of domains while the rows load. Each is returned once.
+
+        They run after all tables exist, because only then can the server tell if a CHECK can be added again.
+        """
         drops = self._domain_drops
         self._domain_drops = []
         return b"".join(drops)
 
     def closing(self) -> bytes:
-        """Return the statements that add the CHECKs: children first, so that a parent's CHECK merges."""
+        """Return the statements that add the postponed CHECKs and their comments, after all rows are loaded.
+
+        The dump's order is reversed, so that a child table has its CHECK first and the parent's merges with
+        it.
+        """
         statements = [*reversed(self._checks.values()), *self._separate.values(), *self._comments]
         return b"".join(map(self._edit, statements))
 
@@ -100,7 +110,8 @@ class PostponedChecks:
     def _postpone_domain_checks(self, domain: re.Match[bytes]) -> None:
         """For each CHECK of the matched CREATE DOMAIN, save SQL to drop it before the rows and add it after.
 
-        The server is left to drop it, because it must stay if it could not be added again.
+        A CHECK cannot be added to a domain that is used in an array or a composite column. So the SQL first
+        tries to drop and add it, and leaves it in place if that fails.
         """
         schema, name = domain.groups()
         for constraint in _DOMAIN_CONSTRAINT.finditer(masked(domain.string)):

@@ -24,7 +24,11 @@ class Publications:
         self.completion = ""
 
     def __call__(self, statement: bytes) -> bytes:
-        """Return the part of `statement` that the loading role may run, and add the rest to `completion`."""
+        """Return a dump's `statement` without the parts of a publication that only a superuser may create.
+
+        Those are FOR ALL TABLES and TABLES IN SCHEMA. SQL that adds them is appended to `completion`, which
+        the superuser runs after the load.
+        """
         if match := _FOR_ALL_TABLES.match(statement):
             # ALTER PUBLICATION cannot set it
             self.completion += "UPDATE pg_publication SET puballtables = true"

@@ -27,12 +27,17 @@ class ApplicationPath:
     """An `Edit` that applies `edit`, and puts the statement `widen` before those that run functions."""
 
     def __init__(self, edit: Edit, widen: bytes) -> None:
+        """Wrap `edit`. `widen` is the statement that sets the application's search path."""
         self._edit = edit
         self._widen = widen
         self._is_wide = False
 
     def __call__(self, statement: bytes) -> bytes:
-        """Return the edited `statement`, preceded by the change of the search path that it needs, if any."""
+        """Return the edited `statement`, preceded by the change of the search path that it needs, if any.
+
+        A dump runs with an empty path. A statement that runs the application's functions gets the
+        application's ("wide") path, so that unqualified names in their bodies are found.
+        """
         was_wide = self._is_wide
         self._is_wide = _runs_functions(statement)
         if self._is_wide:

@@ -73,12 +73,13 @@ class Omissions:
 
 
 class ObjectSkipper:
-    """Edits the statements of one database, and collects what its sessions report.
-
-    With `leave_out`, the next edit is `edits.attempts.AttemptedContent`: the login may lack privileges too.
-    """
+    """Lets the indexes, constraints and views of one database fail, and collects those that did."""
 
     def __init__(self, database: str, encoding: str, *, leave_out: bool) -> None:
+        """`encoding` is the dump's. With `leave_out`, the load also omits what its login may not create.
+
+        The statements then pass through `attempts.AttemptedContent` next.
+        """
         self._database = database
         self._codec = codec_of(encoding)
         self._leave_out = leave_out
@@ -112,9 +113,10 @@ class ObjectSkipper:
         return _only_if_exist(needed, statement)
 
     def edit_right(self, statement: bytes) -> bytes:
-        """Return a statement of the ``rights`` section, made harmless if it is about a view that was skipped.
+        """Return a statement about owners or privileges, wrapped to tolerate a view that was skipped.
 
-        The statement is also saved, to be shown with the SQL of the skipped view. That section is in UTF-8.
+        A statement about a view is also saved, to be shown with the view's SQL if that fails. It comes from
+        the ``rights`` section, which is in UTF-8, whereas the saved names are in the dump's encoding.
         """
         name = granted_relation(statement)
         if name is None:
@@ -161,6 +163,7 @@ class ObjectSkipper:
 
     def failed_statements(self) -> list[str]:
         """Return the statements that have failed so far."""
+        # A session reports a failure as "NUMBER SQLSTATE message".
         numbers = {failure.partition(" ")[0] for failure in self.failures}
         failed = (attempt for attempt in self._attempts if str(attempt.number) in numbers)
         return [attempt.statement.decode(self._codec, "replace") for attempt in failed]
@@ -219,9 +222,10 @@ class ObjectSkipper:
 
 
 def _disable_placeholder(placeholder: _Attempt) -> bytes:
-    """Make the placeholder of a view fail when it is read, where it would give one row of NULLs.
+    """Return SQL that makes the placeholder of a skipped view fail when it is read.
 
-    pg_dump creates one for a view that needs a primary key. A DROP could take triggers and policies along.
+    For a view that needs a primary key, pg_dump first creates a placeholder, which returns one row of NULLs.
+    It is not dropped, because that could take triggers and policies along.
     """
     definition = placeholder.statement.removeprefix(b"CREATE ").removesuffix(b";\n")
     return _only_if_exist([placeholder.subject.name], b"CREATE OR REPLACE " + definition + _NEVER_READ)

@@ -65,10 +65,10 @@ def start(context: EngineContext, login: Login, items: Sequence[DatabaseRestore]
 
 
 def _resume_subscriptions(context: EngineContext, login: Login, item: DatabaseRestore) -> Iterator[str]:
-    """Resume the database's subscriptions from their original slots, if the original database is gone.
+    """Start a restored database's subscriptions on their original slots, if the original database is gone.
 
-    A subscription that receives nothing is disabled again. For each that stays off, this yields a line with
-    the SQL that starts it.
+    `item.subscribes` says that it is; otherwise they stay off. A subscription that receives nothing is
+    disabled again. For each that stays off, this yields a line with the SQL that starts it.
     """
     slots = query(context, login, _SLOTS, database=item.name)
     for name in _enabled_subscriptions(item):

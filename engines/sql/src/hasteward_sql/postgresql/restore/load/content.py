@@ -74,7 +74,10 @@ class Database(Protocol):
 def load_whole(
     workers: Workers, database: Database, section: Section, stored: SectionBytes, *, after: Piece, work: int
 ) -> Piece:
-    """Load the section through one session that starts after the task `after`. Return the session's task."""
+    """Load the section through one session that starts after the task `after`. Return the session's task.
+
+    `stored` are the section's bytes. `work` is the estimated effort, for the progress and the stall timeout.
+    """
     content = ReplayedSection(stored, section, database.edit)
 
     def run(feed: Feed) -> None:
@@ -84,6 +87,7 @@ def load_whole(
         database.replay(
             SessionInput(sent, work, short, alone=True, known=content.digest, skipped=content.opening)
         )
+        # The bytes were counted as they were sent; this is the rest of the estimated work.
         workers.advance(work - section.length)
 
     with workers.feed() as feed:
@@ -137,6 +141,7 @@ class StagedLoad:
     """Loads a section stage by stage. The tasks of one stage run in parallel sessions."""
 
     def __init__(self, workers: Workers, database: Database, stored: SectionBytes, after: Piece) -> None:
+        """Prepare to load the dump `stored` into `database`, once the task `after` has created it."""
         self._workers = workers
         self._database = database
         self._reader = _SectionReader(stored)
@@ -147,7 +152,11 @@ class StagedLoad:
         self._stage = 0
 
     def start(self, spans: Sequence[Span]) -> Piece:
-        """Read the section and schedule the tasks that load it. Return a task that ends after all others."""
+        """Read the section and schedule the tasks that load it. Return a task that ends after all others.
+
+        `spans` are the consecutive parts of the dump that the backup has recorded: definitions, rows,
+        indexes.
+        """
         for kind, group in stages(spans):
             self._stage += 1
             match kind:
@@ -160,6 +169,7 @@ class StagedLoad:
                 case SpanKind.VALID:
                     pieces = self._start_validations()
                 case _:
+                    # The comments at the end of the dump are read, but not sent.
                     pieces = []
                     self._reader.text(group[0].length)
             # The next stage waits for this empty task, and so for all tasks of this stage.
@@ -172,19 +182,24 @@ class StagedLoad:
         return self._previous_stage
 
     def _start(self, run: Callable[[], None], what: str, *after: Piece, weight: int = 0) -> Piece:
-        """Schedule `run` as a task of the current stage. It waits for the previous stage and for `after`."""
+        """Schedule `run` as a task of the current stage. It waits for the previous stage and for `after`.
+
+        `what` names the task in reports. Among the tasks that are ready, the highest `weight` starts first.
+        """
         name = f"{self._database.name}, stage {self._stage}, {what}"
         return self._workers.start(run, after=[self._previous_stage, *after], name=name, weight=weight)
 
     def _session_preamble(self) -> bytes:
         """Return the statements that give a new session the state that the dump expects at this point."""
+        # The first session needs none: it gets the start of the dump itself.
         if not self._settings:
             return b""
         return b"".join(self._settings) + self._database.resumed
 
     def _read_settings(self, span: Span) -> bytes:
-        """Read and return a span of SET statements, and remember it as the latest for later sessions."""
+        """Read and return a span of the dump's SET statements, and save it for later sessions to repeat."""
         text = unwrapped(self._reader.text(span.length))
+        # A repeated span moves to the end, so that it overrides the spans in between.
         self._settings.pop(text, None)
         self._settings[text] = None
         return text
@@ -197,6 +212,7 @@ class StagedLoad:
     def _start_serial(self, group: Sequence[Span]) -> list[Piece]:
         """Send statements that must run in order through one session, and return that session's task."""
         length = sum(span.length for span in group)
+        # Foreign keys are added as NOT VALID here. Their work counts when they are validated.
         work = sum(span.work for span in group if span.kind is not SpanKind.FOREIGN)
 
         def run(feed: Feed) -> None:
@@ -263,7 +279,10 @@ class StagedLoad:
         return pieces
 
     def _start_session(self, span: Span, text: bytes, what: str, *after: Piece) -> Piece:
-        """Schedule a session that runs the SQL `text` once the tasks in `after` have ended."""
+        """Schedule a session that runs the SQL `text` once the tasks in `after` have ended.
+
+        `span` is the part of the dump that `text` comes from, with its estimated work. `what` names the task.
+        """
         stream = SessionInput([self._session_preamble(), text], span.work, short=True)
 
         def run() -> None:
@@ -303,9 +322,10 @@ class StagedLoad:
         return pieces
 
     def _queue_row_blocks(self, feed: Feed, copy: bytes, length: int) -> None:
-        """Read `length` bytes of a table's rows, and queue them in blocks that each start with `copy`.
+        """Read `length` bytes of a table's rows, and queue them in blocks that any parallel session can load.
 
-        A block can end at any newline, because COPY escapes the line breaks within a row.
+        A block is the table's `copy` statement, a NUL byte and whole rows. It can end at any newline, because
+        COPY escapes the line breaks within a row.
         """
         block = bytearray(copy + _NUL)
         start = len(block)
@@ -323,10 +343,10 @@ class StagedLoad:
 
 
 def _script_of_blocks(opening: bytes, blocks: Iterable[bytes]) -> Iterator[bytes | memoryview]:
-    """Yield the psql script that loads `blocks`, each of which is a COPY statement, a NUL byte and rows.
+    """Yield a session's psql script: the settings in `opening`, then the rows in `blocks`.
 
-    Consecutive blocks of one table share a COPY, because a COPY uses only a small ring of the server's
-    buffers.
+    A block is a COPY statement, a NUL byte and rows; if nothing precedes the NUL, the rest is plain SQL.
+    Consecutive blocks of one table share a COPY, so that they reuse its small ring of the server's buffers.
     """
     yield opening
     open_copy = b""

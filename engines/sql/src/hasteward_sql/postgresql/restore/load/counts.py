@@ -47,6 +47,7 @@ def differences(manifest: Manifest, item: DatabaseRestore) -> Iterator[str]:
     if item.one_moment or item.entry.get("incomplete"):
         return
     counts = item.entry["counts"]
+    # The manifest lists the heading of each object in the dump. Older releases cut a long list short.
     headings = {name for name, *_ in item.section.parts}
     has_all_headings = sum(len(section.parts) for section in manifest.sections) < _MOST_PARTS
     mismatches = []
@@ -65,10 +66,11 @@ def compare(item: DatabaseRestore, *, whole: bool, skipped: bool = False) -> str
 
     A difference is an error only if the load is `whole` (nothing was left out) and the counts were read in
     the dump's transaction. Otherwise it is noted. If this session or an earlier one has `skipped` an object,
-    the kinds that can be skipped are not compared. Indexes of extensions count as they did in the backup.
+    the kinds that can be skipped are not compared.
     """
     if item.entry["counts"] is None:
         return ""
+    # The number of indexes that extensions have now is replaced by their number in the backup.
     extension_indexes = item.entry.get(EXTENSION_INDEXES)
     index_correction = "0"
     if extension_indexes is not None:

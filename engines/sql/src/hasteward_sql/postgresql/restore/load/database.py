@@ -99,9 +99,9 @@ def with_longer_stall_timeout(context: EngineContext, work: int) -> EngineContex
 
 
 def _without_load_triggers(statement: bytes) -> bytes:
-    """Return `statement`, or nothing if it defines one of hasteward's own event triggers.
+    """Return `statement`, or nothing if it defines one of the event triggers that hasteward uses for a load.
 
-    A half-loaded database still has those triggers, and pg_dump cannot leave them out.
+    The backup of a half-loaded database contains them, because pg_dump cannot leave them out.
     """
     return b"" if _LOAD_TRIGGER.match(statement) else statement
 
@@ -129,6 +129,11 @@ class DatabaseLoader:
         role: LoadRole | None,
         shared: SharedLoadState,
     ) -> None:
+        """Prepare to load the database `item` of the restore `target`.
+
+        `role` is the temporary, unprivileged role that replays the dump; None if the user's login does.
+        `shared` is common to the loaders of all databases of this restore.
+        """
         self._context = context
         self._target = target
         self._destination = target.swap_context.destination
@@ -156,6 +161,7 @@ class DatabaseLoader:
     @cached_property
     def edit(self) -> Edit | None:
         """The function that rewrites each statement of the dump; None if the dump is sent unchanged."""
+        # The edit that postpones CHECKs includes all other edits.
         return self._postponed_checks or self._combined_edit()
 
     @cached_property
@@ -163,6 +169,7 @@ class DatabaseLoader:
         """The edit that adds CHECKs after the rows; None unless the restore may skip objects that fail."""
         if not self._target.may_skip:
             return None
+        # `bytes` is the edit that changes nothing. `keep_calls` leaves alone what event triggers defer.
         return PostponedChecks(self._combined_edit() or bytes, keep_calls=self.has_findings)
 
     def before_rows(self) -> bytes:
@@ -195,7 +202,7 @@ class DatabaseLoader:
             yield partial(not_valid, keys=keys, encoding=entry["encoding"])
         if entry.get("incomplete"):
             yield _without_load_triggers
-        # Publications are the superuser's objects that the loading role can restore, with this edit.
+        # The lists differ if the dump has publications that only a superuser can create.
         if self._destination.login.superuser and beyond_load_role(entry["superuser"]) != entry["superuser"]:
             yield self._publications
         if self._target.may_skip:
@@ -208,7 +215,10 @@ class DatabaseLoader:
 
     @property
     def has_findings(self) -> bool:
-        """Whether the load's event triggers record deferred CHECKs and views, which `FINDINGS` queries."""
+        """Whether the load's event triggers keep tables of the CHECKs and view refreshes that they defer.
+
+        Those tables are read after the load. Only a superuser can install the triggers.
+        """
         return self._destination.login.superuser and needs_helper_tables(self.item)
 
     @property
@@ -231,7 +241,10 @@ class DatabaseLoader:
 
     @property
     def _size(self) -> int:
-        """The bytes that one silent statement may work through, such as a CHECK or the refresh of a view."""
+        """The size of the dump or of the dumped database, whichever is larger, for scaling stall timeouts.
+
+        A CHECK or the refresh of a view may read that many bytes without printing anything.
+        """
         return max(self.item.section.length, int(self.item.entry.get("bytes") or 0))
 
     @property
@@ -244,7 +257,8 @@ class DatabaseLoader:
     ) -> str:
         """Run a script as the user's login, normally a superuser, and return its output.
 
-        In the loaded `database`, the script gets the `guard` and a longer stall timeout.
+        `what` names it in errors. `database` is the database being loaded, or "" for the login's own. In the
+        former, the script first checks that nobody has replaced it, and gets a longer stall timeout.
         """
         context = self._context
         if database:
@@ -254,7 +268,10 @@ class DatabaseLoader:
         return run_as_superuser(context, login, script, what, database=database, settings=settings)
 
     def _run_as_load_role(self, script: str, what: str) -> None:
-        """Run a script as the loading role, with the settings of the application."""
+        """Run a script that may call the dump's functions, with the privileges and settings of the load.
+
+        It runs as the unprivileged loading role, or as the user's login if the load has no such role.
+        """
         script = ANY_BYTES + script
         database = self.item.loaded_as
         if self.role is None:
@@ -287,10 +304,13 @@ class DatabaseLoader:
         self.create_with((), rows=rows)
 
     def create_with(self, others: Sequence[DatabaseLoader], *, rows: bool = True) -> None:
-        """Create this database and the `others` in one stream, as superuser."""
+        """Create this database and the `others`, empty, in one psql process as superuser.
+
+        Without `rows`, only definitions will be loaded into them.
+        """
         batch = (self, *others)
         script = f"SET search_path = pg_catalog;\n{_ASYNC_COMMIT}"
-        # All are created before psql leaves its home, where no setting of a restored database applies.
+        # All are created before psql connects to any of them, so that no restored setting applies yet.
         script += "".join(loader.creation_script() for loader in batch)
         script += "".join(loader.preparation_script(rows=rows) for loader in batch)
         for loader in batch:
@@ -314,7 +334,10 @@ class DatabaseLoader:
         return script + prepare_database(destination.login, item)
 
     def preparation_script(self, *, rows: bool) -> str:
-        """Return the script that enters the new database, and installs its extensions and our triggers."""
+        """Return the script that enters the new database, and installs its extensions and our triggers.
+
+        Without `rows`, only definitions will be loaded, which needs fewer of these event triggers.
+        """
         item = self.item
         role = self.role
         destination = self._destination
@@ -375,9 +398,10 @@ class DatabaseLoader:
         reports = [self._report_sql.encode()] if self._target.leave_out or self._target.may_skip else []
         lines = ObjectLines(item.entry["encoding"], skipped=stream.skipped)
         chunks = stream.chunks if stream.only_rows else lines.follow(stream.chunks)
+        # A digest that is known in advance was computed with the backup's algorithm.
         algorithm = Algorithm(item.section.algorithm) if stream.known else self._load_login.algorithm
-        # Only a stream of rows has no work. For statements, assume at least the database's size, because
-        # the estimate misses some work, for example the keys of partitioned tables.
+        # `work` lengthens the stall timeout; it is 0 for a stream of rows. For statements, assume at least
+        # the database's size, because the estimate misses some work, such as the keys of partitioned tables.
         work = max(stream.work, self._size) if stream.work else 0
         try:
             output = feed_section(
@@ -420,7 +444,7 @@ class DatabaseLoader:
 
     def with_hint(self, error: RunFailed) -> RunFailed:
         """Return `error` with a hint at --as-superuser if the loading role lacked a privilege."""
-        # See `disables_file_fdw`.
+        # A scratch server removes file_fdw's handler, so that the loading role cannot read files.
         lacks_privilege = is_privilege_error(error.message) or '"file_fdw" has no handler' in error.message
         if self.role is None or error.hint or not lacks_privilege:
             return error
@@ -442,6 +466,7 @@ class DatabaseLoader:
         """Give this database and the `others` to their owners and count their objects, in one stream."""
         batch = (self, *others)
         login = self._destination.login
+        # The findings are the CHECKs and view refreshes that the load's event triggers have deferred.
         names = [loader.item.loaded_as for loader in batch if loader.has_findings]
         answers = printable(query_each(self._context, login, FINDINGS, names))
         findings = dict(zip(names, answers, strict=True))
@@ -480,6 +505,7 @@ class DatabaseLoader:
                 text = f"{item.name}: {what}; the rows are kept as dumped"
                 self._context.reporter.emit(Warned("restore.check", text))
         self._analyse()
+        # This takes back the loading role's privileges on foreign-data wrappers.
         script = WRAPPERS_BACK if self.has_findings else ""
         script += self.rights() + disable_encoding_conversion(login)
         if findings["views"]:
@@ -531,10 +557,14 @@ class DatabaseLoader:
         return decoded(preamble + section) + with_maintain(target.source_major, server_major)
 
     def _sequences_script(self) -> bytes:
-        """Return the stored ``sequences`` section, and SQL that moves sequences past the loaded rows."""
+        """Return the stored ``sequences`` section, and SQL that moves sequences past the loaded rows.
+
+        Otherwise the application could get duplicate keys; a disposable scratch server needs no such care.
+        """
         stored = self.sections.pop("sequences", b"")
         if not self.item.may_have("sequences") or self._destination.disposable:
             return stored
+        # Normally only the numbers in keys count. If objects were skipped, keys may be missing, so all count.
         skipped_keys = links_in(self._skipping.failed_statements())
         has_all_keys = not self._skipping.failures
         script = sequences.advance(self.item.new_name, links=skipped_keys, keys_only=has_all_keys)

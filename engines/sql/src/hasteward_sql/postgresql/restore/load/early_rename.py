@@ -30,7 +30,8 @@ def vacancy_notes(names: Iterable[str]) -> list[str]:
 def vacated(locked: LockedServer, target: PreparedRestore) -> Iterator[PreparedRestore]:
     """Set aside the live databases whose names the load needs, and bring them back if the block fails.
 
-    Yields the target to load.
+    This is for a server whose pg_hba.conf rejects temporary names. Yields the restore to carry out, which is
+    `target` itself if no database has to be set aside.
     """
     exchanges = [
         DatabaseExchange(item.name, incoming=None, outgoing=item.live, old_name=item.old_name)
@@ -47,6 +48,7 @@ def vacated(locked: LockedServer, target: PreparedRestore) -> Iterator[PreparedR
     final_record = replace(swap_context.record, serial=swap_context.record.serial + 1)
     locked.destination.check_unchanged(context)
     try:
+        # `more` has the server-wide settings, which only the final swap restores.
         swap_all(context, replace(swap_context, more=()), exchanges, swap_entry)
         context.reporter.emit(StepDone("restore", f"set aside as {', '.join(swap_entry.kept)}"))
         yield replace(target, swap_context=replace(swap_context, record=final_record))
@@ -63,9 +65,9 @@ def vacated(locked: LockedServer, target: PreparedRestore) -> Iterator[PreparedR
 
 
 def _bring_back(locked: LockedServer, target: PreparedRestore, exchanges: Iterable[DatabaseExchange]) -> None:
-    """After a failed load, give the databases that were set aside their names back.
+    """After a failed load, give the databases that `exchanges` have set aside their names back.
 
-    Fails if a name is taken.
+    This fails if another database has one of the names by now.
     """
     context = locked.context
     returning = []

@@ -106,9 +106,10 @@ class NonSuperuserLoader(DatabaseLoader):
         return do_block(widening(self.item).encode(codec_of(self.item.entry["encoding"]), "replace"))
 
     def _combined_edit(self) -> Edit:
-        """Return all edits as one function.
+        """Return one function that applies all edits to a statement of the dump.
 
-        It also sets the search path if the dump may have functions.
+        If the dump may have functions, it also sets the application's search path before statements that call
+        them. A superuser's load does that with event triggers, which this login cannot create.
         """
         edit = super()._combined_edit() or bytes
         return ApplicationPath(edit, self.widen) if self.item.may_have("functions") else edit
@@ -144,12 +145,13 @@ class NonSuperuserLoader(DatabaseLoader):
         return RunFailed(error.message, hint=hint, code=error.code)
 
     def _edit_privileges(self, section: bytes, edit: Edit) -> bytes:
-        """Rewrite the ``rights`` section for a login that is not a superuser, and apply `edit` to it.
+        """Rewrite the SQL of owners and privileges (`section`) for a non-superuser, and apply `edit` to it.
 
-        Statements for superusers, and for owners that the login is no member of, are dropped. PUBLIC has
-        CREATE from the first BEGIN to the first GRANT or REVOKE, because a new owner needs it. The login may
-        grant on all that it has loaded, so a grant that is denied concerns another object, and is ignored.
+        Statements for superusers, and for owners that the login is no member of, are dropped. A new owner
+        needs CREATE on the schema, so PUBLIC has it while owners change: from the first BEGIN to the first
+        GRANT or REVOKE. A denied grant is ignored, because it cannot concern an object that the login loaded.
         """
+        # The dump has been sent by now. This raises if it ended within a statement.
         self._attempted.end()
         lines = []
         pending_grant = _GRANT_CREATE

@@ -49,7 +49,10 @@ def _spans(item: DatabaseRestore) -> list[Span]:
 
 
 def item_work(item: DatabaseRestore) -> int:
-    """Estimate the work of loading the database's content, in the bytes that `facts.spans` counts."""
+    """Estimate the work of loading a database, as a number of bytes, for progress and timeouts.
+
+    The backup records an estimate for each span of the dump. Without spans, the dump's length is used.
+    """
     return work_of(_spans(item)) or item.section.length
 
 
@@ -107,7 +110,7 @@ class SnapshotLoader:
         return objects
 
     def script(self, script: str, what: str) -> None:
-        """Run a script as superuser."""
+        """Run a script as the user's login, normally a superuser. `what` names it in errors."""
         run_as_superuser(self._context, self._destination.login, script, what)
 
     def database(self, item: DatabaseRestore) -> DatabaseLoader:
@@ -209,6 +212,7 @@ class SnapshotLoader:
         if database in self._creations:
             return self._creations[database]
         if self._creations and len(self._databases) > _BATCH and self._can_batch(database.item):
+            # Databases are loaded in the order of the snapshot, so `database` is the first of this batch.
             waiting = [loader for loader in self._databases if loader not in self._creations]
             waiting.sort(key=lambda loader: loader.item.section.offset)
             batch = list(takewhile(lambda loader: self._can_batch(loader.item), waiting[:_BATCH]))
@@ -264,6 +268,7 @@ class SnapshotLoader:
 
         They are also matched by role, because code in the dump could change their application name.
         """
+        # NULL keeps the list valid SQL if there is no role.
         roles = ", ".join(["NULL", *map(literal, self._load_role_names())])
         ours = f"application_name = {literal(application_name(self._context))} OR usename IN ({roles})"
         others = f"FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND ({ours})"

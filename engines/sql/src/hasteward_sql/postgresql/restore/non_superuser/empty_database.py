@@ -94,6 +94,7 @@ def loads_in_one_session(item: DatabaseRestore) -> bool:
 
     TimescaleDB, and the jobs and subscriptions of a copy, need another session before or after the load.
     """
+    # There are notes only for a copy that has jobs or subscriptions to switch off.
     return not copies.notes([item]) and not timescale.uses(item)
 
 
@@ -108,6 +109,7 @@ def database_to_fill(
     live = item.live
     if login.superuser or len(items) > 1:
         return None
+    # A mark means that an earlier restore has left it half loaded.
     if not live or live.mark or not live.connectable:
         return None
     if server.createdb and live.owned:

@@ -169,9 +169,10 @@ def _transaction(
     restrict_key: str,
     loader: NonSuperuserLoader,
 ) -> Iterator[bytes | memoryview]:
-    """Yield the psql script that fills the empty database, from its BEGIN up to but without its COMMIT.
+    r"""Yield the psql script that fills the empty database, from its BEGIN up to but without its COMMIT.
 
     Each call with a fresh `loader` yields the same bytes, so that their digest can be computed in advance.
+    `restrict_key` is the secret of psql's ``\restrict``, which blocks backslash commands in the dump.
     """
     (item,) = target.items
     login = locked.destination.login
@@ -216,7 +217,11 @@ def _without_opening_lines(content: ReplayedSection) -> Iterator[bytes | memoryv
 
 
 def _final_statements(locked: LockedServer, target: PreparedRestore, loader: NonSuperuserLoader) -> str:
-    """Return the end of the transaction: privileges, object counts, settings and the restore's record."""
+    """Return the end of the transaction that fills an empty database in place, without its COMMIT.
+
+    It restores privileges and settings, compares the object counts, and records the restore. The database is
+    live, so it checks repeatedly that nobody else has created a table there.
+    """
     item = loader.item
     login = locked.destination.login
     lines = [

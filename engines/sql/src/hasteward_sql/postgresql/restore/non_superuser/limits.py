@@ -98,6 +98,7 @@ def limit_to_privileges(
     if absent:
         notes.append(_check_roles(abilities, absent, needed | owners, force=force))
         target = _without_roles(target, absent)
+    # The login cannot give objects to these owners, because it is not a member of them.
     foreign = owners - {*abilities.acts_as, *target.new_roles, "pg_database_owner"}
     replaces_live = any(item.live for item in target.items)
     notes += _check_owners(abilities, foreign, strict=replaces_live and not force)
@@ -137,9 +138,10 @@ def limit_to_privileges(
 def _referenced_roles(
     source: RestoreSource, items: Sequence[DatabaseRestore], absent: set[str]
 ) -> tuple[set[str], set[str]]:
-    """Return the roles that own objects in `items`, and the roles that those databases refer to.
+    """Return the roles that own objects in the databases `items`, and the roles that these refer to.
 
-    Besides the manifest's list, the ``rights`` sections are searched for the names of the `absent` roles.
+    The `absent` roles cannot be created, so it matters whether they are needed. Besides the manifest's list,
+    the SQL of the privileges (the ``rights`` sections) is searched for their names.
     """
     owners: set[str] = set()
     needed: set[str] = set()
@@ -217,9 +219,9 @@ def _check_roles(abilities: _Abilities, absent: set[str], needed: set[str], *, f
 
 
 def _without_roles(target: PreparedRestore, absent: set[str]) -> PreparedRestore:
-    """Return `target` without any new role, and without the database privileges of the `absent` roles.
+    """Adapt `target` to a login that cannot create roles: it gets no new roles and no memberships.
 
-    The privileges of a database's owner stay, because the login takes them over.
+    Database privileges of the `absent` roles are removed, except the owner's, which the login takes over.
     """
     items = []
     for item in target.items:
@@ -269,7 +271,7 @@ def _denied_notes(
 
 
 def _check_owners(abilities: _Abilities, foreign: Collection[str], *, strict: bool) -> list[str]:
-    """Return the plan's note that the objects of the `foreign` owners will belong to the login instead.
+    """Return the plan's note that the login will own the objects of roles it is no member of (`foreign`).
 
     If `strict`, raise Refused instead, because an application would lose access to its tables. An owner that
     is a superuser is always only noted: no GRANT lets the login stand in for it.
@@ -292,7 +294,10 @@ def _check_owners(abilities: _Abilities, foreign: Collection[str], *, strict: bo
 def _allowed_settings(
     abilities: _Abilities, entries: Sequence[str], subject: str, lost: list[str]
 ) -> list[str]:
-    """Return the ``name=value`` settings that the login may store, and describe the others in `lost`."""
+    """Return the ``name=value`` settings that the login may store, and describe the others in `lost`.
+
+    `subject` names the role or database that has the settings. `lost` is shown in the plan.
+    """
     allowed = [entry for entry in entries if entry.partition("=")[0] in abilities.sets]
     lost += [f"the setting {entry} of {subject}" for entry in entries if entry not in allowed]
     return allowed
@@ -305,9 +310,10 @@ def _limit_item(
     foreign: Collection[str],
     lost: list[str],
 ) -> DatabaseRestore:
-    """Return `item` with the settings, owner and privileges that the login is able to restore.
+    """Return the database `item` with the settings, owner and privileges that a non-superuser can restore.
 
-    The login replaces an owner among the `foreign` roles. Omitted settings are appended to `lost`.
+    If its owner is a role that the login is no member of (`foreign`), the login becomes the owner. Omitted
+    settings are appended to `lost`, for the plan.
     """
     alterable: set[str | None] = {abilities.user, *abilities.alters, *new_roles}
     if not item.live or item.live.owned:
@@ -315,6 +321,7 @@ def _limit_item(
     settings = []
     for row in item.entry["settings"]:
         subject = f"role {row['role']} in {item.name}" if row["role"] else f"database {item.name}"
+        # For a role that the login may not alter, it can set no parameter at all.
         allowed = abilities if row["role"] in alterable else replace(abilities, sets=[])
         settings.append({**row, "config": _allowed_settings(allowed, row["config"], subject, lost)})
 

@@ -34,7 +34,10 @@ def _rejection_error(destination: Destination, rejection: Rejection) -> RunFaile
 
 
 def connection_notes(destination: Destination, server: ServerSurvey, options: RestoreOptions) -> list[str]:
-    """Return a note if the loading role may get no connection. The count is too rough for a refusal."""
+    """Return a note for the plan if no connection seems free for the unprivileged role that loads the dump.
+
+    `server.connections` counts the free connections, but too roughly for a refusal.
+    """
     if server.connections > 0 or not _load_role_hosts(destination, options):
         return []
     return [
@@ -50,6 +53,7 @@ def check_table_admission(
 ) -> None:
     """Raise RunFailed if the role that loads a table cannot enter the `live` database."""
     hosts = _load_role_hosts(destination, options)
+    # The user's own login loads the table.
     if not hosts:
         return
     if 0 <= live.connection_limit <= live.sessions:

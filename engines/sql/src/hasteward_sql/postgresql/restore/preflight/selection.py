@@ -26,7 +26,8 @@ def select_databases(
     """Return `options` with the database "postgres" added, if it should be restored without being named.
 
     Many users keep their tables in it. It is restored if the snapshot has no other database, or if the
-    server's own is empty, so that nothing is replaced. A takeover replaces it: a copy may have filled it.
+    server's own is empty, so that nothing is replaced. If this server takes over from a lost original, it is
+    replaced even with content, which may come from an earlier restore as a copy.
     """
     databases = manifest.catalog.get("databases", {}) if manifest.format == FORMAT else {}
     counts = databases.get(_POSTGRES, {}).get("counts", {})

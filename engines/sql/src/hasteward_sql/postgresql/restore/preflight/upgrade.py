@@ -23,9 +23,9 @@ _Role = Mapping[str, Any]
 def for_newer_version(
     context: EngineContext, target: PreparedRestore, source: RestoreSource, survey: ServerSurvey
 ) -> tuple[PreparedRestore, list[str]]:
-    """Adapt `target` to a server of a newer major version.
+    """Adapt the restore `target` to a newer major version; return it with notes on what does not carry over.
 
-    Return it with notes on what does not carry over.
+    Role settings that no longer exist, and object counts that are not comparable, are left out.
     """
     destination = target.swap_context.destination
     upgrade = Upgrade(target.source_major, destination.server.major)

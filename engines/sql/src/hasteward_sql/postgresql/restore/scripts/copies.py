@@ -27,11 +27,15 @@ ACTIVE_JOBS: Final = "SELECT coalesce(json_agg(jobid ORDER BY jobid), '[]') FROM
 
 
 def notes(items: Sequence[DatabaseRestore]) -> list[str]:
-    """Return the plan's notes about the subscriptions and jobs that are disabled in each copy."""
+    """Return the plan's notes about the subscriptions and jobs that are disabled in each copy.
+
+    A copy's original may still run, and the copy must not consume its changes or repeat its jobs.
+    """
     lines = []
     for item in items:
         if not item.copy:
             continue
+        # The manifest lists subscriptions among the objects that only a superuser can create.
         disabled = [name for name in item.entry["superuser"] if name.startswith("subscription ")]
         if item.uses(CRON):
             disabled.append("the jobs of pg_cron")
@@ -53,7 +57,10 @@ def start_jobs(item: DatabaseRestore, jobs: Sequence[int]) -> str:
 
 
 def start_subscription(item: DatabaseRestore, name: str, job: str) -> str:
-    """Return the line that tells the user how to enable a copy's subscription with a new slot."""
+    """Return the line that tells the user how to enable a copy's subscription with a new slot.
+
+    The old slot belongs to the original database. `job`, the run's start time, makes the new name unique.
+    """
     slot = literal(re.sub("[^a-z0-9]", "_", f"copy_{job}_{name}".lower())[:NAME_BYTES])
     alter = f"ALTER SUBSCRIPTION {identifier(name)}"
     return (

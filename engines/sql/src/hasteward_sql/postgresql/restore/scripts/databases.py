@@ -88,6 +88,7 @@ def create_database(item: DatabaseRestore, run: str, major: int, load_role: str 
     mark = new_mark(run, item.name)
     name = identifier(item.new_name)
     lines = [" ".join(clauses) + ";", f"COMMENT ON DATABASE {name} IS {literal(mark)};"]
+    # The limit of 0 would lock out the loading role too, so privileges keep the others out instead.
     if load_role is not None:
         lines += [
             f"REVOKE ALL ON DATABASE {name} FROM PUBLIC;",
@@ -139,6 +140,7 @@ def prepare_database(login: Login, item: DatabaseRestore, *, leave_out: bool = F
     # The content may depend on the settings, so they are applied before the load.
     lines = [f"ALTER DATABASE {name} RESET ALL;", *settings_of(item.new_name, item)]
     if item.loaded_as != item.new_name:
+        # The application can find it under this name, and must not write before the triggers exist.
         if item.may_have("triggers"):
             lines.append(f"ALTER DATABASE {name} {set_clause(WRITE_GUARD)};")
         lines.append(f"ALTER DATABASE {name} RENAME TO {identifier(item.loaded_as)};")
@@ -153,7 +155,8 @@ def _reapply_settings(item: DatabaseRestore) -> list[str]:
 def settings_of(database: str, item: DatabaseRestore) -> list[str]:
     """Return the statements that give `database` the dumped settings of `item`, including per-role settings.
 
-    The read-only guard of an earlier load is not restored.
+    `WRITE_GUARD` is left out. A load sets it to make a database read-only meanwhile, so the backup of a
+    half-loaded database may have it.
     """
     name = identifier(database)
     lines = []
@@ -241,7 +244,11 @@ def _preconditions(exchange: DatabaseExchange) -> Iterator[str]:
 
 
 def swap_record(exchanges: Sequence[DatabaseExchange], run: str, job: str, *, undo: bool, keep: bool) -> Swap:
-    """Describe a swap for a later undo: which databases it keeps, and which it adds under a free name."""
+    """Describe a swap for a later undo: which databases it keeps, and which it adds under a free name.
+
+    `job` is the start time of `run`. `undo` says that the swap is itself an undo. Without `keep`, the
+    replaced databases are to be dropped afterwards.
+    """
     kept = []
     added = {}
     for exchange in exchanges:
@@ -253,7 +260,10 @@ def swap_record(exchanges: Sequence[DatabaseExchange], run: str, job: str, *, un
 
 
 def _rename_live(exchange: DatabaseExchange, mark: _MarkStatement, swap_entry: Swap) -> list[str]:
-    """Return the statements that set the live database aside, and mark it so that an undo can find it."""
+    """Return the statements that set the live database aside, and mark it so that an undo can find it.
+
+    `mark` builds the statement that stores a mark. A `vacated` database was renamed before the load already.
+    """
     live = exchange.outgoing
     if live is None:
         return []
@@ -272,7 +282,10 @@ def _rename_live(exchange: DatabaseExchange, mark: _MarkStatement, swap_entry: S
 
 
 def _rename_incoming(exchange: DatabaseExchange, mark: _MarkStatement) -> list[str]:
-    """Return the statements that give the incoming database its final name, comment and properties."""
+    """Return the statements that give the incoming database its final name, comment and properties.
+
+    If a kept database comes back, `mark` builds the statement that removes its mark as kept.
+    """
     incoming = exchange.incoming
     name = identifier(exchange.name)
     if incoming is None:
@@ -294,7 +307,8 @@ def _rename_incoming(exchange: DatabaseExchange, mark: _MarkStatement) -> list[s
 def set_aside(database: LiveDatabase, name: str, application: str) -> str:
     """Return the SQL that renames a half-loaded database to `name`.
 
-    Only the sessions of this run are terminated, so the rename fails if somebody else is connected.
+    Only this run's sessions are terminated, recognised by their `application` name or their loading role. So
+    the rename fails if somebody else is connected.
     """
     roles = ", ".join(["NULL", *map(literal, database.load_roles)])
     return (
@@ -321,9 +335,10 @@ def require(condition: str, otherwise: str) -> str:
 
 
 def require_loading(run: str) -> str:
-    """Return a statement that fails unless the current database has the mark of `run` in its comment.
+    """Return a statement that fails unless the current database is one that `run` is loading.
 
-    All names are qualified, so that it works with any search path.
+    This keeps the load from writing to another database that was given the same name. The run's id is in the
+    database's comment. All names are qualified, so that the statement works with any search path.
     """
     return require(
         f"SELECT pg_catalog.strpos(pg_catalog.shobj_description(oid, 'pg_database'), {literal(run)})::bool"  # noqa: S608  quoted
@@ -342,9 +357,9 @@ def _end_sessions(oid: int) -> str:
 
 
 def session_ender(application: str) -> str:
-    """Return SQL that keeps terminating sessions in the databases that `application` is renaming.
+    """Return SQL that keeps terminating the sessions in the databases that a swap is renaming.
 
-    A rename blocks new sessions and waits five seconds for others to end, but a client that was just
-    connecting is already inside. This SQL runs in a second session until the swap is done.
+    It runs in a second session until the swap's session, which has the name `application`, has ended. A
+    client that connects just before a rename locks its database would otherwise make that rename fail.
     """
     return f"DO {literal(_END_SESSIONS.replace('$swapper', literal(application)))}"

@@ -327,7 +327,10 @@ def needs_helper_tables(item: DatabaseRestore) -> bool:
 
 
 def widening(item: DatabaseRestore) -> str:
-    """Return PL/pgSQL that gives the session the search path of the application and its extensions."""
+    """Return PL/pgSQL that gives the session the search path of the application and its extensions.
+
+    A dump empties the search path, so functions with unqualified names would fail during the load.
+    """
     schemas = dict.fromkeys(row["schema"] for row in item.entry["extensions"])
     return _WIDEN.replace("$extensions", _path_literal(schemas)).replace(
         "$path", _path_literal(item.search_path)
@@ -342,10 +345,12 @@ def install_triggers(
     rows: bool = True,
     disable_file_fdw: bool = False,
 ) -> list[str]:
-    """Return the statements with which a superuser installs the load's triggers in the empty database.
+    """Return the statements with which a superuser installs the load's event triggers in the empty database.
 
-    `role` will load the dump; `privileged` says that it is a superuser. Without `rows`, only definitions will
-    be loaded. With `disable_file_fdw`, anybody may define a table of that wrapper, but nobody can read it.
+    They set the search path, defer CHECKs and the refresh of views, and create extensions once their schemas
+    exist. `role` will load the dump; `privileged` says that it is a superuser. Without `rows`, only
+    definitions will be loaded. With `disable_file_fdw`, anybody may define a table of that wrapper, but
+    nobody can read it.
     """
     lines = [_CREATE_SCHEMA, _create_function("widen", "", "void", widening(item))]
     needs_tables = needs_helper_tables(item)
@@ -374,6 +379,7 @@ def install_triggers(
 
 def _extension_schema(row: Mapping[str, Any]) -> str | None:
     """Return the schema in which to create the extension; None if the extension creates its own."""
+    # "outside" means that its schema is public, pg_catalog, or part of an extension.
     return None if row["outside"] and row["schema"] not in {"public", "pg_catalog"} else str(row["schema"])
 
 
@@ -387,7 +393,10 @@ def _literal_or_null(text: str | None) -> str:
 
 
 def _queue_extension(row: Mapping[str, Any]) -> str:
-    """Return the INSERT that queues an extension for creation. Only TimescaleDB keeps its dumped version."""
+    """Return the INSERT that queues an extension, which an event trigger creates once its schema exists.
+
+    Only TimescaleDB gets its dumped version, because its catalog rows load into no other.
+    """
     version = row["version"] if row["name"] == timescale.NAME else None
     values = ", ".join(map(_literal_or_null, (row["name"], _extension_schema(row), version)))
     return f"INSERT INTO {SCHEMA}.extensions (name, space, version, made) VALUES ({values}, false);"
@@ -427,14 +436,16 @@ def enable_refresh(role: str, owner: str) -> str:
         quoted = identifier(role)
         lend = _LENT.replace("$role", literal(quoted)).replace("$quoted", quoted)
         lend = lend.replace("$owner", literal(owner))
+        # Each row of `lent` has a statement that lends a privilege (there), and one that takes it back.
         lines += [lend, f"SELECT there FROM {SCHEMA}.lent \\gexec"]
     return "\n".join([*lines, ""])
 
 
 def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
-    """Return the script with which the loading role refreshes the materialized `views`.
+    """Return the script that refreshes the materialized `views`, with the application's search path.
 
-    Without `views`, it refreshes every recorded view in the order of the dump, and continues after errors.
+    Without `views`, it refreshes all whose refresh the load has deferred, in the order of the dump, and
+    continues after errors. Only then does `analyse` apply, which runs ANALYZE on each.
     """
     statements = [f"REFRESH MATERIALIZED VIEW {name};" for name in views]
     if statements:
@@ -449,8 +460,8 @@ def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
 def remove_triggers(superuser: str, *, lent: bool = False, tables: bool = True) -> list[str]:
     """Return the statements with which a superuser removes the load's triggers and helper schema.
 
-    If the helper `tables` exist, the deferred CHECKs are enabled again. With `lent`, the loading role also
-    gives back what it was lent, and the extensions go to `superuser`.
+    If the helper `tables` exist, the deferred CHECKs are enabled again. `lent` says that an unprivileged role
+    has loaded the dump: it loses the privileges that it was lent, and its extensions go to `superuser`.
     """
     lines = _drop_triggers()
     if tables:

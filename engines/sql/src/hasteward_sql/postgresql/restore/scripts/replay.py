@@ -45,13 +45,19 @@ exec "$@" -f /dev/fd/8
 
 
 def supports_restrict(version_number: int) -> bool:
-    r"""Return whether psql of this version (such as 170006) has ``\restrict``, which blocks its commands."""
+    r"""Return whether psql of this version (such as 170006) has ``\restrict``.
+
+    That blocks backslash commands, with which a dump could run programs. Before 18, minor releases added it.
+    """
     first = _RESTRICTED_FROM.get(version_number // 10000)
     return version_number >= (_ALL_FROM if first is None else first)
 
 
 def restriction(*, restricted: bool) -> list[str]:
-    """Return the psql options that make it reject backslash commands; none unless `restricted`."""
+    """Return the psql options that make it reject backslash commands; none unless `restricted`.
+
+    A dump could run programs with such commands. The key is random, so the dump cannot lift the restriction.
+    """
     return ["-c", f"\\restrict {secrets.token_hex(16)}"] if restricted else []
 
 
@@ -99,9 +105,9 @@ def unwrapped(dump: bytes) -> bytes:
 
 
 def _verified_body(stored: SectionBytes, section: Section) -> Iterator[memoryview]:
-    """Yield the section without its closing lines.
+    r"""Yield the `stored` bytes of a dump without its closing lines, which hold its own ``\unrestrict``.
 
-    It is still read to its end, which raises Unproven if its digest is wrong.
+    The dump is still read to its end, which raises Unproven if its digest is wrong.
     """
     remaining = section.length - section.closing
     for chunk in stored:
@@ -119,9 +125,10 @@ class ReplayedSection:
     """
 
     def __init__(self, stored: SectionBytes, section: Section, edit: Edit | None = None) -> None:
-        r"""Read the section's start to count its opening lines.
+        r"""Read ahead in the `stored` dump, to count the opening lines that psql must not get.
 
-        Raise Unproven if ``\restrict`` is unpaired.
+        `edit` rewrites each statement; the digest of what is sent is then unknown in advance. Raises Unproven
+        if the dump starts with ``\restrict`` but does not end with ``\unrestrict``.
         """
         self._pieces: Iterator[bytes | memoryview] = (
             stored.fed() if edit is None else edited(_verified_body(stored, section), edit)

@@ -31,6 +31,7 @@ def server_settings(
                 for entry in missing
                 if entry not in known
             ]
+    # The dumped server's bootstrap superuser stands in for each grantor that this restore does not create.
     superuser = catalog.get("superuser", "")
     grants = []
     for row in catalog.get("parameters", []):

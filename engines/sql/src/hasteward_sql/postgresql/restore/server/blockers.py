@@ -83,10 +83,7 @@ def name_blockers(error: HastewardError, blockers: list[str]) -> None:
 
 
 class TableLocks:
-    """Finds other sessions' locks on the tables that the restore of a table has to lock.
-
-    These are both tables of each of the `links`, the table with the oid `renamed`, and the `parents`.
-    """
+    """Finds other sessions' locks on the tables that the restore of a table has to lock."""
 
     def __init__(
         self,
@@ -98,6 +95,12 @@ class TableLocks:
         *,
         parents: Iterable[QualifiedName] = (),
     ) -> None:
+        """Collect the tables of `database` on which another session's lock would block the restore.
+
+        They are both tables of each of the `links` (foreign keys and partition attachments), the table with
+        the oid `renamed`, which is renamed or has its rows replaced (0 if none), and the `parents` that it
+        refers to.
+        """
         self._context = context
         self._login = login
         self._database = database
@@ -128,5 +131,6 @@ class TableLocks:
             yield
         except RunFailed as error:
             if sqlstate(error.message) == _LOCK_NOT_AVAILABLE:
+                # Readers are named only if no writer holds a lock.
                 name_blockers(error, self._holders(readers=False) or self._holders(readers=True))
             raise

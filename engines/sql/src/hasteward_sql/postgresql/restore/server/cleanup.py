@@ -68,6 +68,7 @@ def drop_leftovers(locked: LockedServer, planned: Collection[str], *, phase: str
     leftover = current.among(planned)
     dropped = []
     for name, drop in _drop_actions(locked, leftover).items():
+        # `unwanted` are replaced databases that a run with --no-keep-old has failed to drop.
         if name in leftover.unwanted and _may_have_new_rows(locked, name):
             text = f"{name} stays: it may have been written to after it was set aside"
             locked.context.reporter.emit(Warned("restore.left", text))
@@ -120,8 +121,10 @@ def drop_loading_table(locked: LockedServer, database: str, table: AddedTable) -
     """Drop a half-loaded table with its schema and role. Fails if a person has built anything on them."""
     staging = identifier(f"{NEW_PREFIX}{table.job}")
     role = LoadRole.of(table.job).name
+    # Rows alone are staged in one table; a table with its definitions is staged in numbered schemas.
     script = f"DROP TABLE IF EXISTS {staging}.{staging};\nDROP SCHEMA IF EXISTS {staging};\n"
     script += _DROP_STAGED.format(literal(f"{NEW_PREFIX}{table.job}_"))
+    # A table that a person has moved out of there goes to the database's owner, and survives the role.
     script += _HAND_OVER.format(literal(role)) + drop_role(role)
     locked.commit(locked.record.without_table(table), script, f"dropping {staging}", database=database)
 
@@ -155,7 +158,10 @@ def drop_replaced(locked: LockedServer, items: Iterable[DatabaseRestore]) -> tup
 
 
 def role_states(context: EngineContext, login: Login) -> dict[str, str]:
-    """Return a digest of each role, by name. It changes if somebody alters the role or logs in with it."""
+    """Return a digest of each role, by name. It changes if somebody alters the role or logs in with it.
+
+    A failed restore compares the digests, so that it drops no role that somebody has started to use.
+    """
     catalog = "pg_authid" if login.superuser else "pg_roles"
     return dict(query(context, login, _ROLE_STATES.format(catalog)))
 
@@ -163,7 +169,8 @@ def role_states(context: EngineContext, login: Login) -> dict[str, str]:
 def _set_aside_incomplete(context: EngineContext, target: PreparedRestore, database: LiveDatabase) -> bool:
     """Rename a database that the failed run was loading under a user's name. Return whether that worked.
 
-    If somebody has renamed the database or is using it, it stays and a warning is reported.
+    It is not dropped, because somebody may have written to it. If somebody has renamed it or is using it, it
+    stays as it is, with a warning.
     """
     login = target.swap_context.destination.login
     name = database.name
@@ -246,9 +253,10 @@ def _names_created_by(run: str, target: PreparedRestore, server: ServerSurvey) -
 def _drop_restored_roles(
     context: EngineContext, login: Login, roles: Sequence[str], states: Mapping[str, str]
 ) -> None:
-    """Drop the `roles` that a failed run has restored. Raise RunFailed if one differs from its `states`.
+    """Drop the `roles` that a failed run has restored. Raise RunFailed if somebody has changed or uses any.
 
-    All or none are dropped, because the next restore grants no memberships between roles that exist.
+    `states` are their digests from before the load; empty if the run failed earlier. All or none are dropped,
+    because the next restore grants no memberships between roles that exist.
     """
     context.check_lease()
     current = role_states(context, login) if states else {}

@@ -21,6 +21,7 @@ def swaps_of(server: ServerSurvey) -> dict[str, tuple[Swap, list[KeptMark]]]:
     """
     oids = {name: database.oid for name, database in server.databases.items()}
     swaps: dict[str, tuple[Swap, list[KeptMark]]] = {}
+    # A swap that only added databases is in the record. Any other is in the marks of the kept databases.
     for swap in server.record.copies:
         still_there = swap.free.items() & oids.items()
         if still_there:
@@ -63,18 +64,25 @@ def restores_of(server: ServerSurvey) -> Restores:
 
 
 def _own_restores(server: ServerSurvey) -> Restores:
-    """Return the history in our login's record, completed from the databases and tables that runs kept."""
+    """Return the history of restores and undos that our login has recorded in the server.
+
+    Runs that the history lacks are added from the databases and tables that they have left.
+    """
     record = server.record
     swaps = list(record.copies)
     swaps += [swap for swap, _ in swaps_of(server).values()]
     kept = [KeptBy(swap.job, swap.run, swap.undo) for swap in swaps]
+    # A table has an oid once it is live, and a `former` name if its run was an undo.
     kept += [KeptBy(table.job, table.run, bool(table.former)) for table in record.tables if table.oid]
     restores = replace(Restores.read(record.restores, kept), subjects=_inferred_subjects(server))
     return restores.with_subjects(record.subjects)
 
 
 def _inferred_subjects(server: ServerSurvey) -> dict[str, RunSubject]:
-    """Infer from kept data which databases each run has worked on. Older releases did not record that."""
+    """Infer from kept data which databases each run has worked on. Older releases did not record that.
+
+    On a server that several clusters share, this decides to which cluster a run belongs.
+    """
     subjects = {}
     for run, (swap, replaced) in swaps_of(server).items():
         if replaced:
@@ -84,6 +92,7 @@ def _inferred_subjects(server: ServerSurvey) -> dict[str, RunSubject]:
         kept = read_kept(name, database.kept)
         for table in server.record.tables:
             if table.database == database.oid:
+                # If the table's database was replaced since, its former name counts.
                 subjects[table.run] = RunSubject((kept.database if kept else name,))
     return subjects
 

@@ -30,9 +30,9 @@ SELECT format('ALTER DATABASE %I RESET default_transaction_read_only', datname) 
 
 
 def unmark(locked: LockedServer, database: LiveDatabase) -> None:
-    """Remove the mark and the restrictions of an unfinished load from `database`, and give it to its owner.
+    """Make a half-loaded `database` ordinary: remove its mark and restrictions, and set its owner.
 
-    This is one transaction, because being owned by the loading role may be all that marks the database.
+    This is one transaction, because being owned by the loading role may be all that marks it as incomplete.
     """
     login = locked.destination.login
     name = identifier(database.name)

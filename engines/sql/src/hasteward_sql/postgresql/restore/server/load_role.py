@@ -122,6 +122,7 @@ def log_in(context: EngineContext, destination: Destination, role: LoadRole, dat
         login = role.login(destination.login, host)
         what = f"the log-in of {role.name}"
         try:
+            # The script is harmless, and only tests the login.
             run_script(context, login, ANY_BYTES, what=what, database=database, settings=LOAD_SETTINGS)
         except RunFailed as error:
             problem = error.message

@@ -84,7 +84,10 @@ class LockedServer:
         self.commit(replace(begun, access=access), "", "recording the restore")
 
     def swapped(self, *, undo: bool = False) -> RestoreRecord:
-        """Return the record that says this run's data is live, for the transaction that makes it live."""
+        """Return the server's record of restores, updated to say that this run's data is live.
+
+        Nothing is stored yet: the transaction that makes the data live does that. `undo` marks an undo.
+        """
         run = self.context.run
         return self._next_record(restores_of(self.survey).swapped(run.id, run.job, undo=undo))
 
@@ -103,7 +106,10 @@ class LockedServer:
         )
 
     def _next_record(self, restores: Restores) -> RestoreRecord:
-        """Return our record with the history `restores`, and a serial number above all stored records."""
+        """Return our login's record with the new history `restores`, and with this run's databases in it.
+
+        Each login stores its own record. The highest serial number shows which of them is the newest.
+        """
         serial = 1 + max((record.serial for record in self.survey.records), default=0)
         restores = restores.about(self.context.run.id, self.subject)
         return replace(self.record, restores=restores.text, subjects=restores.subjects_text, serial=serial)
@@ -128,9 +134,9 @@ def lock_server(
     lock = ServerLock(context, login)
 
     def take(database: str) -> None:
-        """Take the server's lock through a session in `database`.
+        """Take the server's lock through a session in `database`, or move it there.
 
-        Only a run with --via, which has no Lease, does.
+        Only a run with --via needs it. In Kubernetes, the Lease keeps other runs out.
         """
         if context.via is not None:
             lock.take(database)

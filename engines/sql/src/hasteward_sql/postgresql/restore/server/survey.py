@@ -176,9 +176,10 @@ def _replica_notes(document: Mapping[str, Any]) -> tuple[str, ...]:
 def _server_machine(
     context: EngineContext, login: Login, capacity: Mapping[str, Any], probe: Captured | HastewardError | None
 ) -> Machine:
-    """Return the cores and memory that `probe` has measured where psql runs, if the server runs there too.
+    """Return the cores and memory of the server's machine; an empty `Machine` if they are unknown.
 
-    Over TCP the server may be elsewhere, unless that is a container's loopback. The machine is then unknown.
+    `probe` has measured them where psql runs, so it counts only if the server runs there too. That is so if
+    `capacity`, the server's answer, shows a Unix socket, or the loopback address within a container.
     """
     may_be_local = capacity["socket"] or capacity["loopback"]
     if not probe or not may_be_local:
@@ -194,7 +195,9 @@ def _choose_sessions(
 ) -> LoadSessions:
     """Choose how many sessions load in parallel, and how much memory each may use to sort.
 
-    The server may have limits that we cannot see, so no session's memory is raised above shared_buffers.
+    `capacity` has the server's free connections and memory settings, and whether applications keep it busy.
+    `probe` is the measurement of cores and memory. The server may have limits that we cannot see, so no
+    session's memory is raised above shared_buffers.
     """
     machine = _server_machine(context, login, capacity, probe)
     requested = context.tuning.parallel
@@ -215,6 +218,7 @@ def _choose_sessions(
         # Each session's parallel workers would take the cores that were left for the application.
         settings.append("max_parallel_maintenance_workers=0")
 
+    # A second choice is made for a restore of many small databases.
     if machine.cores and not busy:
         # With small databases, one session is always waiting for its program to start.
         machine = replace(machine, cores=machine.cores + 1)
@@ -300,7 +304,8 @@ def _should_have_been_dropped(
 ) -> bool:
     """Return whether a restore of this cluster with --no-keep-old has replaced `database` but not dropped it.
 
-    The user gave it up in exchange for its successor. So it stays if that is gone, or if it is in use.
+    The user gave it up in exchange for the restored database. So it stays if that is gone, or if it has
+    sessions. `subjects` tells, by run, to which cluster of a shared server a restore belongs.
     """
     kept = read_kept(database.name, database.kept)
     if kept is None or not server.share.owns(kept.database, subjects.get(kept.swap.run)):
@@ -313,7 +318,10 @@ def _should_have_been_dropped(
 def _half_loaded_tables(
     server: ServerSurvey, subjects: Mapping[str, RunSubject]
 ) -> tuple[tuple[str, AddedTable], ...]:
-    """Return the tables whose load by this cluster's runs never finished, each with its database's name."""
+    """Return the tables whose load by this cluster's runs never finished, each with its database's name.
+
+    `subjects` tells, by run, to which cluster of a shared server a restore belongs.
+    """
     names = {database.oid: name for name, database in server.databases.items()}
     tables = []
     for table in server.record.tables:
@@ -326,7 +334,11 @@ def _half_loaded_tables(
 def _unused_load_roles(
     server: ServerSurvey, subjects: Mapping[str, RunSubject], *, dropped: Collection[str]
 ) -> tuple[str, ...]:
-    """Return this cluster's temporary loading roles that have nothing outside the `dropped` databases."""
+    """Return the temporary loading roles that can be dropped along with the `dropped` databases.
+
+    They have nothing in any other database. `subjects` tells, by run, to which cluster of a shared server a
+    restore belongs; the roles of other clusters are left out.
+    """
     in_use: set[str] = set()
     for name, database in server.databases.items():
         if name not in dropped:

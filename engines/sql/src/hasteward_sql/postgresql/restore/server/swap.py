@@ -90,7 +90,11 @@ def run_as_superuser(
     database: str = "",
     settings: Sequence[str] = SETTINGS,
 ) -> str:
-    """Run a script as superuser, without event triggers; returns the end of its output."""
+    """Run a script as `login`, normally a superuser, and return the end of its output.
+
+    For a superuser, triggers are disabled, because a user's event trigger could block the restore. `what`
+    names the script in errors.
+    """
     return run_script(
         context, login, script, what=what, database=database, options=(NO_TRIGGERS,), settings=settings
     )
@@ -140,9 +144,10 @@ def session_database(context: EngineContext, server: ServerSurvey, renamed: Coll
 
 @contextmanager
 def swap_session(context: EngineContext, swap_context: SwapContext, names: Collection[str]) -> Iterator[None]:
-    """Provide the database from which `names` are swapped, creating it for the block if it is temporary.
+    """Prepare the database to which the session that renames the databases `names` will connect.
 
-    The swap terminates all sessions in `names`. If our lock is held in one of them, it moves meanwhile.
+    A session cannot rename its own database. If no other exists, a temporary one is created for the block.
+    The swap terminates all sessions in `names`, so if our lock is held in one of them, it moves meanwhile.
     """
     database = swap_context.session_database
     login = swap_context.destination.login
@@ -217,6 +222,7 @@ def _how_to_tell(exchange: DatabaseExchange) -> str:
     """Return the psql options and the explanation that show a user whether the swap was committed."""
     if exchange.incoming is None:
         return f"-l   (if database {exchange.old_name} exists, it was)"
+    # It was loaded under its final name, so the swap only removes the mark in its comment.
     if exchange.incoming.name == exchange.name:
         return f"""-c '\\l+'   (if the description of {exchange.name} has "role": "new", it was not)"""
     return f"-l   (if database {exchange.incoming.name} exists, it was not)"
@@ -264,9 +270,10 @@ def _blockers(
 def _attempt_swap(
     context: EngineContext, swap_context: SwapContext, exchanges: Sequence[DatabaseExchange], record: Swap
 ) -> None:
-    """Send the swap's transaction once.
+    """Send the transaction that renames the databases, once. `record` is stored in the kept databases' marks.
 
-    If a connection is spare, a second session terminates late clients.
+    If a connection is spare, a second session terminates clients that connect just before a rename, and would
+    make it fail.
     """
     login = swap_context.destination.login
     name = application_name(context, SWAPPER)

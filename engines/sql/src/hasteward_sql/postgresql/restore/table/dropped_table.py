@@ -121,7 +121,10 @@ class DroppedTable:
             yield f"not restored, though they depended on it: {'; '.join(dependents)}"
 
     def build(self, context: EngineContext, login: Login, *, force: bool) -> TableBuild:
-        """Return how the table is built in staging schemas, moved into place, and linked to others."""
+        """Return how the table is built in staging schemas, moved into place, and linked to others.
+
+        With `force`, a permissive row security policy that cannot be created is left out.
+        """
         whole = self.whole
         table = self.whole.table
         staging = f"{NEW_PREFIX}{context.run.job}"
@@ -130,6 +133,7 @@ class DroppedTable:
         storage: set[str] = set()
         for statement in whole.statements:
             storage.update(statement.storage)
+        # What the login's default privileges have granted on the staged objects is revoked first.
         move = _REVOKE.format(literal(staging)) + "".join(self._move(staged)) + links
         return TableBuild(
             table=table,
@@ -151,7 +155,7 @@ class DroppedTable:
         """Yield the SQL that builds the table and its objects under their `staged` names, with its rows.
 
         Links to other tables are added later. The script ends with a report of the optional statements that
-        have failed.
+        have failed. With `force`, permissive row security policies are optional too.
         """
         table = self.whole.table
         before_rows: list[str] = []
@@ -160,6 +164,7 @@ class DroppedTable:
         for statement in self.whole.statements:
             lines = after_rows if statement.after_rows else before_rows
             sql = renamed(statement.text, staged)
+            # Storage settings, such as the default tablespace, are sent only when they change.
             for setting in statement.storage:
                 if setting not in current_storage:
                     lines.append(_optional(setting.strip(), setting))

@@ -149,7 +149,10 @@ class ExistingTable:
 
     @property
     def is_unchanged(self) -> str:
-        """An SQL condition: the name still means this table, and the table is as described."""
+        """An SQL condition that is true if nobody has altered or replaced the table since it was described.
+
+        The transaction that replaces the rows checks it, because its SQL is built from that description.
+        """
         description = _DESCRIPTION.format(oid=self.name.oid)
         return f"(SELECT {_DIGEST} FROM ({description}) d) = {literal(self.digest)}"
 

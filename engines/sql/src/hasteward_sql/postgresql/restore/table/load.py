@@ -113,6 +113,8 @@ class TableLoad:
         )
         if role:
             self.locked.script(role.create(added.run), f"creating role {role.name}")
+            # The role is granted the use of the schemas, types, functions and tablespaces that the table
+            # needs.
             referenced: set[str] = set()
             for definition in build.definitions:
                 referenced.update(".".join(name) for name in names_in(definition))
@@ -176,6 +178,7 @@ class TableLoad:
             script += sequences.advance(added.job, table=oid, links=build.links)
         if self.role:
             script += drop_role(self.role.name)
+        # An empty SetAside tells an undo that the table has its indexes and keys; None means a plain copy.
         live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.whole else None)
         record = self.locked.swapped().without_table(added).with_table(live)
         output = self.locked.commit(record, script, f"naming the table {build.name}", database=self.database)

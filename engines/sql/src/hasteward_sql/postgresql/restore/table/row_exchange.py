@@ -227,7 +227,10 @@ class RowExchange:
         return f"DO {literal(code)};\n"
 
     def _hand_to_owner(self, holder: QualifiedName) -> str:
-        """Return the SQL that gives `holder` and its schema to the live table's owner, who moves the rows."""
+        """Return the SQL that gives `holder` and its schema to the live table's owner, who moves the rows.
+
+        `holder` is the side table with the incoming rows, or with the replaced rows.
+        """
         owner = identifier(self.table.owner)
         return (
             f"ALTER SCHEMA {identifier(holder.schema)} OWNER TO {owner};\n"
@@ -247,9 +250,10 @@ class RowExchange:
         return script + self._hand_to_owner(kept) + _REVOKE.format(oid=kept.oid)
 
     def _close_kept(self, kept: QualifiedName) -> str:
-        """Return the SQL that prints the number of kept rows and makes them durable.
+        """Return the SQL that finishes the table `kept`, once the replaced rows have been copied into it.
 
-        If the live table has row security, the rows are hidden from every role that could not read them all.
+        It prints their number and makes them durable. If the live table has row security, `kept` gets it
+        without any policy, so that only roles that bypass it can read the rows.
         """
         script = _REPORT_KEPT.format(oid=kept.oid)
         script += f"ALTER TABLE {kept.sql} SET LOGGED;\n"
@@ -286,7 +290,8 @@ class RowExchange:
             execute(f"INSERT INTO {target} OVERRIDING SYSTEM VALUE {new_rows}"),
             "GET DIAGNOSTICS inserted = ROW_COUNT;",
         ]
-        # Rows that were kept in a subtransaction would look like later writes to `discard`.
+        # The rows are kept outside the EXCEPTION block of _REPLACE_ROWS. That is a subtransaction with a
+        # later id, so `discard` would take them for rows that were written after the restore.
         return with_application_path(live.oid, keeping) + _REPLACE_ROWS.format(
             moving=with_application_path(live.oid, "\n".join(statements)),
             expected_rows="NULL" if self.expected_rows is None else self.expected_rows,

@@ -56,14 +56,17 @@ class RowReplacement:
     def planned(
         cls, context: EngineContext, login: Login, table: ExistingTable, *, keep: bool
     ) -> RowReplacement:
-        """Plan to replace the rows of `table`: refuse if that cannot work, and count the live rows."""
+        """Plan to replace the rows of `table`: refuse if that cannot work, and count the live rows.
+
+        With `keep`, the live rows will be saved in a side table, for an undo.
+        """
         check_replaceable(login, table)
         kept = QualifiedName(kept_schema(context.run.job), f"{OLD_PREFIX}rows") if keep else None
         return cls(table, count_rows(context, login, table), kept)
 
     @property
     def kept_names(self) -> tuple[str, ...]:
-        """The kept rows, as ``get kept`` names them."""
+        """The table with the replaced rows, as ``get kept`` names it; empty if the rows are dropped."""
         return (f"{self.table.database}.{self.kept}",) if self.kept else ()
 
     @property
@@ -104,7 +107,11 @@ class RowReplacement:
             yield "discard the kept rows before you create or refresh a subscription to all tables"
 
     def build(self, context: EngineContext, dumped: TableDefinition) -> TableBuild:
-        """Return how the rows of `dumped` are loaded. None of the backup's definitions is used."""
+        """Return how the backup's rows (`dumped`) are loaded into a staging table. Refuse if columns differ.
+
+        The staging table gets the live table's columns. None of the backup's definitions is used, and nothing
+        is moved into place, because `commit` copies the rows.
+        """
         check_columns(self.table, dumped.signatures, since="the backup", rows_at=_IN_THE_BACKUP)
         staging = f"{NEW_PREFIX}{context.run.job}"
         staged = QualifiedName(staging, staging)
@@ -239,7 +246,10 @@ def undo_replacement(
 
 
 def _table_of(context: EngineContext, login: Login, kept: LiveTable, rows_at: str) -> ExistingTable:
-    """Return the table that the `kept` rows came from. Refuse if they no longer fit it."""
+    """Return the table that the `kept` rows came from. Refuse if they no longer fit it.
+
+    `rows_at` is a phrase for the refusal's hint that says where the kept rows are.
+    """
     rows_of = kept.added.rows_of
     run = kept.added.run
     assert rows_of is not None  # noqa: S101  the caller has chosen by it

@@ -132,7 +132,10 @@ def restore_table(
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
-    """Run the checks, ask for approval, load one table beside the live tables, and make its rows live."""
+    """Run the checks, ask for approval, load one table beside the live tables, and make its rows live.
+
+    `notes_for` and `check_capacity` are the calling engine's checks, which refuse or return notes.
+    """
     manifest = source.manifest
     texts = destination.texts
     (database,) = check_source(manifest, options)
@@ -329,6 +332,7 @@ def _prepare_addition(
     table = dumped.table
     live = _read_live(context, destination, dumped, options)
     notes = _check_live(destination, live, dumped, options)
+    # The first of these roles gets the objects whose dumped owner is missing or cannot be given them.
     possible_owners = live["owners"]
     owners = {}
     for name, privileges in dumped.rights.items():

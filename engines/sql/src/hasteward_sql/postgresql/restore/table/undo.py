@@ -108,9 +108,9 @@ class LiveTable:
 
 
 def added_tables(context: EngineContext, login: Login, server: ServerSurvey) -> dict[str, LiveTable]:
-    """Return the tables that runs have restored or kept and that still have their recorded names, by run.
+    """Return the tables that restores have added or kept, by run: the table restores that can be undone.
 
-    These are the runs on tables that can be undone.
+    A table that was renamed or dropped since, or whose database was replaced, is left out.
     """
     tables: dict[str, LiveTable] = {}
     for name, database in server.databases.items():
@@ -143,7 +143,11 @@ def undo_table(
     leftover: Leftovers,
     table: LiveTable,
 ) -> PutBack:
-    """Undo a table's restore by setting the table aside. If an undo has done that, give it its name back."""
+    """Undo the restore of `table` by renaming it. It is not dropped: somebody may have written to it.
+
+    If an earlier undo has set it aside, that undo is reversed: the table gets its name and links back. The
+    `leftover` objects of interrupted runs are dropped first.
+    """
     added = table.added
     run = context.run
     login = destination.login
@@ -212,7 +216,11 @@ def _rename_notes(table: LiveTable) -> Iterator[str]:
 
 
 def _rename_script(table: LiveTable, name: str, related: SetAside) -> str:
-    """Return the SQL that renames `table` to `name`, and frees or restores its `related` objects' names."""
+    """Return the SQL that renames `table` to `name`, with its `related` partitions, indexes and sequences.
+
+    When the table is set aside, their names are freed for another restore. When it returns, they get them
+    back.
+    """
     script = table.statement("ALTER", f"RENAME TO {identifier(name)}")
     for kind, oid, original_name in related.names:
         new_name = original_name if table.is_set_aside else f"{name}_{oid}"
@@ -221,10 +229,10 @@ def _rename_script(table: LiveTable, name: str, related: SetAside) -> str:
 
 
 def _related_objects(context: EngineContext, login: Login, table: LiveTable) -> SetAside:
-    """Return the names of the table's partitions, indexes and sequences, and its links to other tables.
+    """Return what an undo renames or removes with a table: its partitions, indexes, sequences and links.
 
-    An undo takes these from the table, so for a table that is set aside they come from the record. A copy
-    that was restored with --as keeps them, and gets an empty result.
+    For a table that is set aside already, they come from the record that the earlier undo has stored. For a
+    copy that was restored with --as, the result is empty: only the table itself is renamed.
     """
     added = table.added
     if added.whole is None:
@@ -236,7 +244,10 @@ def _related_objects(context: EngineContext, login: Login, table: LiveTable) -> 
 
 
 def _unlink(oid: int, links: Sequence[Link], scratch: str) -> str:
-    """Return the SQL that removes the foreign keys and the partition attachment of the table `oid`."""
+    """Return the SQL that removes the foreign keys and the partition attachment of the table `oid`.
+
+    `scratch` is the temporary schema through which a superuser acts as a table's owner; "" for other logins.
+    """
     script = "".join(link.remove(scratch) for link in reversed(links))
     is_partition = any(not link.key for link in links)
     if is_partition:
