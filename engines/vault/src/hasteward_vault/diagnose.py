@@ -114,7 +114,7 @@ def _refused_token_finding(evidence: Evidence) -> _Finding:
 
 
 def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    """Diagnose the open questions because of which no member is proven to lead."""
+    """Return the diagnoses that explain why no member is proven to lead; none if there is a leader."""
     diagnoses = []
     for question in analysis.questions:
         finding = _leader_finding(cluster, evidence, question)
@@ -181,6 +181,7 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     """Diagnose a majority that is lost for good, is lost for now, or cannot spare another voter."""
     remaining = analysis.survival
     if remaining is not None and remaining.lost:
+        # `fit` are the peers with the latest log, from which the cluster can be bootstrapped.
         survivor = remaining.fit[0]
         ordinal = next(member.ordinal for member in evidence.members if member.name == survivor.name)
         return [

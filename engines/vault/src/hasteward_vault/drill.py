@@ -201,6 +201,7 @@ def _read_entries(file: IO[bytes]) -> list[tuple[bytes, bytes]]:
     """Return the key and value of each entry in a Raft database file (``vault.db``)."""
 
     def blocks(first: int, count: int) -> bytes:
+        """Read `count` blocks of the file from block number `first` on, for the BoltDB parser."""
         file.seek(first * bolt.BLOCK)
         return file.read(count * bolt.BLOCK)
 

@@ -122,7 +122,10 @@ NO_LIFETIME = Absent("no token is kept between commands")
 
 @dataclass(frozen=True, slots=True)
 class Raft:
-    """The Raft configuration and autopilot state of a server that claims to lead. Needs a token."""
+    """The Raft configuration and autopilot state of a server that claims to lead. Needs a token.
+
+    `watched` is the autopilot's view of each peer. `key_term` counts the rotations of the encryption key.
+    """
 
     peers: tuple[Peer, ...]
     watched: Reading[tuple[AutopilotPeer, ...]]

@@ -142,7 +142,8 @@ def repair_plan(
 def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target) -> Treatment:
     """Plan a bootstrap: capture all remaining data, then restart the target as the only peer.
 
-    Raises Refused unless the target is a peer with the latest log of all survivors.
+    This gives a cluster a leader again after its majority was lost for good. Raises Refused unless the target
+    is a peer with the latest log of all survivors.
     """
     name = target.member
     remaining = analysis.survival

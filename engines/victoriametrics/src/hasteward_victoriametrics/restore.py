@@ -88,7 +88,10 @@ def restore(command: CommandContext) -> CommandOutcome:
 
 
 def _require_vacant(context: EngineContext, place: Place, into: str) -> None:
-    """Raise Refused unless the directory `into` is missing, empty, or holds our own unfinished restore."""
+    """Raise Refused unless the directory `into` is missing, empty, or holds our own unfinished restore.
+
+    A restore into a directory with data would destroy that data.
+    """
     answer = capture(context, place, ["sh", "-c", f"{_VACANT}exit 0", "sh", into])
     if answer.exit_status:
         raise _not_empty_error(place, into, answer.stdout.decode("utf-8", "replace").splitlines())

@@ -68,7 +68,7 @@ def drill(
 
 
 def _any_member(cluster: ClusterRef, wanted: StandaloneSettings, pods: list[Json]) -> PodRef:
-    """Return a container with the server's image. No primary is needed, so this works during an outage.
+    """Return any member's container, as the model for the scratch pod. This works without a primary.
 
     A selector may also match poolers and Jobs, so the pods of StatefulSets come first.
     """

@@ -71,6 +71,7 @@ def start(
     quarters: ScratchLocation,
 ) -> FilesScratch:
     """Prepare a restore test in the scratch folder, and probe whether file owners can be set there."""
+    # A restore into the scratch folder needs no confirmation.
     approving = replace(context, approve=lambda _: True)
     into = {name: quarters.folder + name for name in saved_folders(manifest)}
     chown = capture(approving, quarters.place, ["sh", "-c", _CAN_CHOWN, "sh", quarters.folder])

@@ -23,13 +23,19 @@ _KNOWN = ("path", "linkpath", "size", "mtime", "atime", "ctime", "uid", "gid", "
 
 
 class TarInventory:
-    """Implements `hasteward.Inventory`. `tarfile` reads from a file, but the data is passed to us piece by
-    piece, so a thread reads it from a pipe.
+    """Implements `hasteward.Inventory` for tars.
 
-    `moved` is removed from the start of paths. With `owned`, owners and modes are compared.
+    `tarfile` reads from a file, but the data is passed to us piece by piece, so a thread reads it from a
+    pipe.
     """
 
     def __init__(self, moved: str, *, owned: bool, databases: Collection[str] = ()) -> None:
+        """Start an empty inventory.
+
+        `moved` is the scratch folder, which is removed from the start of paths so that they match the
+        backup's. With `owned`, owners and modes are compared. `databases` are the SQLite files that have a
+        consistent copy.
+        """
         self._scratch_prefix = moved
         self._reader = _Reader(owned, databases)
         self._pipe: int | None = None
@@ -74,6 +80,7 @@ class _Reader:
     """Reads the tars. It holds no reference to the inventory, so that can be freed while the thread waits."""
 
     def __init__(self, owned: bool, databases: Collection[str]) -> None:
+        """Compare owners and modes only if `owned`, and the SQLite files in `databases` only by content."""
         self._compares_owners = owned
         self._databases = databases
         self._sidecars = sidecars_of(databases)
@@ -132,6 +139,7 @@ class _Reader:
         )
         if self._compares_owners:
             metadata += (member.mode, member.uid, member.gid, tuple(sorted(attributes.items())))
+        # The top directory has the time of the restore, so its time is not compared.
         if member.name != ".":
             metadata += (member.mtime,)
         return _with_content(hash(metadata), tar.extractfile(member) if member.isreg() else None)

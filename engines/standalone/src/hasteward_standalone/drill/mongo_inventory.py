@@ -56,6 +56,11 @@ class ArchiveInventory:
     """
 
     def __init__(self, changes: Changes) -> None:
+        """Start an empty inventory.
+
+        `changes` is shared by the inventories of the backup and of the scratch server, so that both skip what
+        was written during the backup.
+        """
         self._changes = changes
         self._reader = ArchiveReader()
         self._definitions: dict[CollectionName, dict[str, DumpObject]] = {}
@@ -77,6 +82,8 @@ class ArchiveInventory:
                     self._changes.note(operation)
             elif isinstance(piece, Documents) and (is_live(piece.name) or piece.name in ACCOUNTS):
                 number = self._numbers.setdefault(piece.name.owner, len(self._numbers))
+                # A key only serves to skip documents that the oplog changes. Without an oplog, none is
+                # decoded.
                 keys = map(key_of, entries_of(piece)) if self._changes.expected else piece.documents
                 rows = zip(keys, piece.documents, strict=True)
                 self._rows.writelines(_ROW.pack(number, hash(key), hash(document)) for key, document in rows)

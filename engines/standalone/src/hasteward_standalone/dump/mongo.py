@@ -104,6 +104,7 @@ def dump(
             hint="wait until it has ended, and run the same command again",
             code="lock.held",
         )
+    # A database of the last backup may be missing only because this login has lost access to it.
     expected = options.expected() if client.user or client.auth_database else ()
     for name in sorted({*expected} - proof.catalog["databases"].keys()):
         if selection.holds(name) and _is_hidden(context, client, name):
@@ -130,7 +131,10 @@ def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
 def _require_settled(
     context: EngineContext, client: Client, state: ServerState, selection: Selection
 ) -> None:
-    """Raise Refused if a restore is at work in the selection, or has left half a swap."""
+    """Raise Refused if a restore is at work in the selection, or has left half a swap.
+
+    The backup could then mix old and restored collections.
+    """
     for record in state.open_runs:
         if any(map(selection.holds, record.databases)):
             require_free(context, client, state.listing)
@@ -168,7 +172,10 @@ def _selected_databases(context: EngineContext, listing: Prelude, selection: Sel
 
 
 def _database_option(listing: Prelude, selection: Selection) -> list[str]:
-    """Return ``--db`` if mongodump can make the selection itself: a single database, without an oplog."""
+    """Return ``--db`` if mongodump can make the selection itself: a single database, without an oplog.
+
+    Otherwise, return no option: everything is dumped, and the archive is filtered here.
+    """
     single = len(selection.databases) == 1 and not listing.has_oplog
     return [f"--db={selection.databases[0]}"] if single else []
 
@@ -176,7 +183,8 @@ def _database_option(listing: Prelude, selection: Selection) -> list[str]:
 def _restore_fingerprint(state: ServerState) -> tuple[int, set[CollectionName]]:
     """Return a value that every restore and undo changes: the journal's length and hasteward's collections.
 
-    A login that cannot read the journal still sees the names of the collections.
+    It is compared before and after a dump, to notice such a run. The collections are included because some
+    logins cannot read the journal.
     """
     return len(state.journal), set(filter(is_ours, state.listing.names))
 

@@ -86,7 +86,10 @@ def _report_staleness(context: EngineContext, server: Server) -> None:
 
 
 def _refuse_empty(context: EngineContext, server: Server, databases: Choice) -> None:
-    """Raise Refused for a server without any user data, as initdb creates it."""
+    """Raise Refused for a server without any user data, as initdb creates it.
+
+    The server may have lost its volume, and a successful backup would hide that.
+    """
     if set(databases.names) - set(BUILTIN_DATABASES):
         return
     if any(read_counts(context, server.login, name)["tables"] for name in databases.names):

@@ -13,7 +13,10 @@ from hasteward_standalone.facts import parse_settings
 def compare_rows(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Compare with the second snapshot, or with the server; of several members, that is the primary."""
+    """Compare a snapshot's rows with the second snapshot if one is given, and otherwise with the server.
+
+    If several members are configured, the primary is used.
+    """
     if options.against is not None:
         return compare_snapshots(context, _configured_login(context), source, options)
     server = find_server(context, cluster, parse_settings(context.options))
@@ -21,7 +24,11 @@ def compare_rows(
 
 
 def _configured_login(context: EngineContext) -> Login | None:
-    """Return the login as far as the options give it, or None if a server would have to be asked."""
+    """Return the login for a command that is shown to the user, from the options alone.
+
+    Two snapshots are compared without a connection. So return None if the pod or the primary would first have
+    to be found.
+    """
     if context.via is None or not context.options.get("db_type"):
         return None
     wanted = parse_settings(context.options)

@@ -101,9 +101,7 @@ class StandaloneSettings(BaseModel):
             raise ValueError("--db-port does not apply to a socket")
 
     def _check_members(self) -> None:
-        """Raise ValueError if ``--selector`` is invalid, or it or ``--primary-only`` conflicts with an
-        option.
-        """
+        """Raise ValueError if ``--selector`` or ``--primary-only`` is invalid or conflicts with an option."""
         if self.selector:
             check_selector(self.selector)
             if self.pod or self.db_host:
@@ -187,8 +185,10 @@ def check_superuser(wanted: StandaloneSettings, *, as_superuser: bool) -> None:
 def parse_settings(options: Mapping[str, Value], *, some_paths: bool = False) -> StandaloneSettings:
     """Parse the options. Raise InvalidInput with every error.
 
-    With `some_paths`, ``--path`` may name a part of the cluster, so exclusions are not checked against it.
+    `some_paths` is for commands such as restore, whose ``--path`` may name only some of the saved
+    directories. An ``--exclude-path`` may then lie outside of them, and is not checked here.
     """
+    # This call is only a check: it gives a missing --db-type its own error.
     db_type(options)
     given = {name: value for name, value in options.items() if value is not None}
     try:

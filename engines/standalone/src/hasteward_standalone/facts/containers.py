@@ -65,7 +65,7 @@ def use_of(container: Container) -> ContainerUse | None:
     excluded = container.items("exclude-paths")
     volumes = tuple(path for path in _outermost(container.volumes) if path not in excluded)
     paths = container.items("paths") or (volumes if kind is DbType.FILES else ())
-    # a mount outside of the paths is named only so that it is not missed, and is no pattern
+    # Excluding a mount outside the saved paths only says that it needs no backup, so it gives no pattern.
     inside = tuple(f"{path.rstrip('/')}/" for path in paths)
     patterns = tuple(path for path in excluded if path not in container.mounts or path.startswith(inside))
     if kind is DbType.FILES and not paths:
@@ -86,6 +86,7 @@ def use_of(container: Container) -> ContainerUse | None:
     parse_settings(options)  # only to validate them
     # only root can read every file, and give it its owner back
     user = "0" if kind is DbType.FILES else ""
+    # A database logs in with its container's own variables, so it does not inherit a global secret_file.
     return ContainerUse(
         kind.value, options, kind is not DbType.FILES, _LABELS, user, frozenset({"secret_file"})
     )

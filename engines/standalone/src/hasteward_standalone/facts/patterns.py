@@ -103,8 +103,9 @@ def check_patterns(flag: str, patterns: Iterable[str], folders: Sequence[str]) -
 
 
 def _check_pattern(pattern: str, folders: Sequence[str], *, any_name: bool) -> None:
-    """Raise ValueError or re.error if the pattern cannot be used. `any_name` allows unprintable
-    characters.
+    """Raise ValueError or re.error if the pattern is malformed, or lies outside of `folders`.
+
+    `any_name` allows unprintable characters.
     """
     if {"", ".", ".."} & set(pattern.removeprefix("/").split("/")):
         raise ValueError("it is empty, or has //, . or .. in it")

@@ -15,6 +15,7 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
     """Return the name of the only primary, or raise Refused with the state of every member.
 
     A member that does not answer is no obstacle: after a failover, the old primary is usually down.
+    `login_hint` is added to the hint if no primary answers.
     """
     answers = {name: role.value for name, role in roles.items() if isinstance(role, Known)}
     if len({role.system_id for role in answers.values()}) > 1:
@@ -33,7 +34,7 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
             f" --pod or --db-host{second_line}",
             code="primary.none",
         )
-    # One server may have several names, such as its own and a virtual address.
+    # One server may have several names, such as a virtual address, so servers are told apart by start time.
     if len({answers[name].started for name in primaries}) > 1:
         raise Refused(
             f"more than one member is a primary: {_describe_members(roles)}",

@@ -107,6 +107,7 @@ class Traces:
             # A user who could not read the folder has recorded its name instead of its run.
             stored = stored.replace(f'"{folder.name}"', f'"{folder.run}"')
         restores = Restores.read(stored, (KeptBy(kept.job, kept.run, bool(kept.undoes)) for kept in complete))
+        # A staging folder that names no run, and is not in the record, is a restore that only began.
         for folder in self.leftovers:
             if not folder.run and all(entry.when != folder.job for entry in restores.entries):
                 restores = restores.begun(NOT_KNOWN, folder.job)

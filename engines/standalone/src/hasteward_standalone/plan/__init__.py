@@ -62,13 +62,15 @@ class SwapScope:
         return "" not in self.complete
 
     def within(self, below: str, parts: Collection[str]) -> SwapScope:
-        """Return the share of this scope that falls to the part `below`, relative to that part.
+        """Return the scope for the separate swap of the subdirectory `below`, with paths relative to it.
 
-        `parts` are the directories that each have their own swap, such as volumes. The parts directly
-        inside `below` are excluded.
+        `parts` are all directories that have a swap of their own, such as mounted volumes. Each path belongs
+        to the innermost part that contains it. The parts directly inside `below` are excluded, so that they
+        stay in place.
         """
 
         def innermost_part(path: str) -> str:
+            """Return the nearest separately swapped directory at or above `path`; "" for the top."""
             return next((part for part in (path, *ancestors(path)) if part in parts), "")
 
         def share(paths: Iterable[str]) -> tuple[str, ...]:
@@ -118,8 +120,8 @@ def swap_scope(
     """Return the entries that a restore moves out of `live` and in from `saved`; None if it moves them all.
 
     A directory that holds something that stays is *entered*: it stays too, and its entries are replaced one
-    by one. `parts` are entered in any case, and the entries in `left` cannot be replaced. Raise Refused if a
-    path to enter is a directory on one side only.
+    by one. `parts` (volumes and their parents) are always entered. The entries in `left`, such as mounted
+    files, cannot be replaced. Raise Refused if a path to enter is a directory on one side only.
     """
     staying = list(filter(wanted.exclude.begins_at, live))
     if not wanted.include and not staying:
@@ -138,6 +140,8 @@ def swap_scope(
                 hint="move it away, then run this again",
                 code="restore.files",
             )
+    # Saved entries move in. A live entry that the backup lacks moves out only if its whole directory is
+    # restored.
     chosen = {path for path in saved if saved[path] or wanted.includes(path)}
     chosen |= {path for path in live if not wanted.include or ("/" in path and wanted.includes(parent(path)))}
     exclude = wanted.exclude | Patterns.exactly(left)

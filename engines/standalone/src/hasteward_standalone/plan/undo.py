@@ -49,7 +49,11 @@ def _complete_kept_folders(directories: Collection[Traces]) -> list[RestoreFolde
 
 
 def _newest_runs(directories: Collection[Traces]) -> list[str]:
-    """Return the runs that are last in some directory, and that no other run has followed anywhere."""
+    """Return the runs that are last in some directory, and that no other run has followed anywhere.
+
+    Each directory has its own history of restores and undos. Several runs are returned if the histories do
+    not show which of them came last.
+    """
     histories = [traces.restores.entries for traces in directories]
     if not any(traces.stored for traces in directories):
         # Older versions wrote no record, so only the start times give an order.
@@ -74,6 +78,7 @@ def last_common_restore(directories: Mapping[str, Traces]) -> str:
         return last_restore(KeptBy(folder.job, folder.run, bool(folder.undoes)) for folder in kept)
     newest = _newest_runs(directories.values())
     undoable = frozenset(folder.run for folder in kept)
+    # No restore has kept files any more, so there is nothing to put back.
     if all(folder.undoes for folder in kept):
         for traces in directories.values():
             if any(entry.run in newest for entry in traces.restores.entries):
@@ -96,8 +101,9 @@ def last_common_restore(directories: Mapping[str, Traces]) -> str:
 
 
 def _require_kept_everywhere(directories: Mapping[str, Traces], run: str) -> None:
-    """Raise Refused if a directory that `run` changed last has lost its kept files: the undo would be
-    partial.
+    """Raise Refused if the files that `run` has replaced are gone from a directory that it changed last.
+
+    The undo would otherwise revert only some of the directories.
     """
     for path, traces in directories.items():
         if traces.restores.last == run and not traces.of(run):
@@ -113,6 +119,8 @@ def undo_scope(scope: SwapScope, live: Listing, kept: Listing, staying: Collecti
 
     These are the restore's entries, plus what has appeared since in directories that it replaced completely.
     The `staying` paths must not move, so the directories above them are exchanged entry by entry.
+
+    `live` lists the directory as it is now, and `kept` the folder with the replaced files.
     """
     exclude = Patterns(scope.exclude)
     stays = Patterns.exactly(staying)

@@ -42,7 +42,7 @@ def restore(
 
 
 def writable_destination(context: EngineContext, cluster: ClusterRef, server: Server) -> Destination:
-    """Return the server to restore into. Raise Refused for a standby, and names its primary."""
+    """Return the server to restore into. For a standby, raise Refused with the name of its primary."""
     if not server.in_recovery:
         return destination_of(cluster, server)
     upstream = read_role(context, server).upstream

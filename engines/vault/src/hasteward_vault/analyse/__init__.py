@@ -67,7 +67,7 @@ class Analysis:
         return len(self.reached - {member})
 
     def has(self, kind: Uncertainty) -> bool:
-        """Whether a question of this kind is open."""
+        """Whether this kind of uncertainty is among the reasons why no leader is proven."""
         return any(question.kind is kind for question in self.questions)
 
     def assessment(self, member: str) -> Assessment | None:
@@ -76,7 +76,11 @@ class Analysis:
 
 
 def analyse(evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> Analysis:
-    """Assess every member and the cluster as a whole. A leader is proven only if no question is open."""
+    """Find the leader, count the quorum, and assess every member.
+
+    A "question" is a reason to doubt who leads; a leader is proven only if there is none. A standby more than
+    `lag_entries` behind is lagging.
+    """
     claiming = tuple(member for member in evidence.members if claims_to_lead(member))
     leading = tuple(member for member in claiming if leads(member))
     candidates = leading or claiming
@@ -93,6 +97,7 @@ def analyse(evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> Analysis:
 
     questions = _open_questions(evidence, claiming, leading, claimant, quorum)
     remaining = survival(evidence, questions)
+    # If the running members with data are too few for a majority, it matters who else may return.
     if remaining is not None and remaining.short:
         questions += remaining.open
     leader = leading[0].name if not questions and leading else ""
@@ -148,7 +153,11 @@ def _is_dead(evidence: Evidence, match: PeerMatch) -> bool:
 def _decide_authority(
     questions: tuple[Question, ...], leader: str, quorum: Quorum | None, remaining: Survival | None
 ) -> tuple[Authority, str]:
-    """Decide whether it is known which member has the latest data, and return that with the reason."""
+    """Decide whether it is known which member has the latest data, and return that with the reason.
+
+    `questions` are the reasons why no leader is proven. `remaining` says which members still have data if
+    none leads.
+    """
     if not questions:
         return Authority.PROVABLE, f"{leader} leads, and a majority follows it ({quorum})"
     if remaining is not None and remaining.lost:

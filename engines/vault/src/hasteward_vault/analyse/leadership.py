@@ -62,7 +62,10 @@ class Quorum:
 
 @dataclass(frozen=True, slots=True)
 class PeerMatch:
-    """A peer of the configuration and its member; `member` is empty when no pod belongs to it."""
+    """A peer of the configuration and its member; `member` is empty when no pod belongs to it.
+
+    `watched` is the leader's autopilot state for the peer; None if it is not known.
+    """
 
     peer: Peer
     member: str

@@ -129,7 +129,11 @@ def _health(
     peers_known: bool,
     lag_entries: int,
 ) -> Judgement:
-    """Judge a member's health by its pod, and by its server if the pod runs."""
+    """Judge a member's health by its pod, and by its server if the pod runs.
+
+    `peer_match` is its entry in the Raft configuration, and `peers_known` says whether that configuration was
+    read. `leader` is the proven leader, if there is one.
+    """
     match member.pod:
         case Absent():
             return Judgement(Health.DOWN)
@@ -210,7 +214,11 @@ def _entries_behind(status: Status, leader: Status | None) -> int | None:
 def _why_not_following(
     status: Status, leader: Status | None, *, peers_known: bool, peer_match: PeerMatch | None
 ) -> str:
-    """Return why an unsealed member does not replicate from the leader, or "" if it does."""
+    """Return why an unsealed member does not replicate from the leader, or "" if it does.
+
+    `peer_match` is its entry in the Raft configuration. A missing entry counts only if that configuration was
+    read (`peers_known`).
+    """
     if peers_known and peer_match is None:
         return "it is not a peer of the cluster"
     if leader is None or leader.leader_cluster_address != status.leader_cluster_address:

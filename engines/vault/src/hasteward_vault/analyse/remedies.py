@@ -56,7 +56,10 @@ def _wait(reason: str) -> Remedy:
 
 
 def _running_remedy(member: MemberEvidence, peer_match: PeerMatch | None, health: Health) -> Remedy:
-    """Return the remedy for an unhealthy member whose container runs: wait, unless it is unsealed."""
+    """Return the remedy for an unhealthy member whose container runs.
+
+    Only an unsealed server is repaired. For an unreadable, empty or sealed server, the remedy is to wait.
+    """
     status = status_of(member)
     if status is None:
         return _wait("its server could not be read, so it is left alone")
@@ -88,7 +91,10 @@ def _unsealed_remedy(status: Status, peer_match: PeerMatch | None, health: Healt
 
 
 def dead_peer(match: PeerMatch) -> Remedy:
-    """Propose to remove a dead peer from the Raft configuration. No data is overwritten."""
+    """Propose to remove a dead peer from the Raft configuration.
+
+    Nothing is restarted: RESTART stands here for a repair that overwrites no data.
+    """
     role = "counts as a voter" if match.peer.voter else "is named as a peer"
     return Remedy(
         Remediation.RESTART, f"it {role}, but has no pod; it is removed from the Raft configuration"

@@ -49,7 +49,7 @@ class Survival:
 
     @property
     def lost(self) -> bool:
-        """Whether the majority is proven to be lost for good."""
+        """Whether the majority is lost for good: too few members survive, and no other may have data."""
         return self.short and not self.open
 
     @property
@@ -78,8 +78,9 @@ class Survival:
 def survival(evidence: Evidence, questions: tuple[Question, ...]) -> Survival | None:
     """Work out which members still have data when no member leads, and which are lost.
 
-    Returns None if there is a leader, if a question of another kind is open, if no log was read, or if the
-    latest log does not belong to a peer.
+    The result decides whether the cluster may be bootstrapped from one member. `questions` are the reasons
+    why no leader is proven. Returns None if there is a leader, if more is in doubt than a missing or stale
+    leader, if no log was read, or if the latest log does not belong to a peer.
     """
     if not questions or any(question.kind not in _WITHOUT_LEADER for question in questions):
         return None

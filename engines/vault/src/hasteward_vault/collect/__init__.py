@@ -77,6 +77,7 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     evidence = Evidence(stateful_set, inventory, members)
     if any(_may_lead(member) for member in members):
         return evidence
+    # Without a leader, only the Raft files and the PVCs show who has the latest data.
     return with_files(context, cluster, evidence)
 
 
@@ -212,6 +213,7 @@ def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name
     except (ValueError, KeyError, TypeError) as error:
         if _DENIED not in str(error):
             return Unread(f"{source}: {error}")
+        # A stored token that may not even look itself up is invalid, and does not just lack a permission.
         if token_access.lasting and "token" in parts and _DENIED in parts["token"].text:
             why = f"the token has expired, was revoked, or has no policy ({token_access.source})"
             return InvalidToken(f"{source}: {error}: {why}")
@@ -227,7 +229,8 @@ def _renew_if_due(
 ) -> Reading[Lifetime]:
     """Renew the token if its lookup in `parts` shows that this is due, and return its lifetime.
 
-    This is part of reading the Raft configuration, because every command does that first.
+    `parts` are the answers of the script that reads the Raft configuration. Every command runs that script
+    first, so every command keeps the token alive.
     """
     lifetime = attempt("its lookup", lambda: parse_lifetime(parts["token"]))
     if not isinstance(lifetime, Known) or not lifetime.value.due:

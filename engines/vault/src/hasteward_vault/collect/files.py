@@ -96,6 +96,7 @@ def _cached(blocks: Blocks) -> Blocks:
 
     def read(first: int, count: int) -> bytes:
         end = (first + count) * BLOCK
+        # A read from block 0 asks for no more than was cached, and exceeds the cache only in a short file.
         if end <= len(cache) or first == 0:
             return cache[first * BLOCK : end]
         return blocks(first, count)

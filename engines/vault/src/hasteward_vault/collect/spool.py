@@ -47,7 +47,10 @@ class Spool:
             yield chunk
 
     def read_ahead(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
-        """Fetch as many `chunks` now as there is room for, and return an iterator over these and the rest."""
+        """Fetch as many `chunks` now as there is room for, and return an iterator over these and the rest.
+
+        The server limits the time of a request, so an upload should not have to wait for a slow repository.
+        """
         for chunk in chunks:
             if not self.add(chunk):
                 return chain(self.drain(), [chunk], chunks)

@@ -33,8 +33,9 @@ class Access:
 
     @property
     def lasting(self) -> bool:
-        """Whether the token outlives the command and so must be renewed; that of a Kubernetes login does
-        not.
+        """Whether the token outlives the command, and so must be renewed.
+
+        A Kubernetes login gets a new token each time.
         """
         return self.source.origin is not Origin.KUBERNETES
 
@@ -42,7 +43,8 @@ class Access:
     def arguments(self) -> tuple[str, ...]:
         """The first arguments of a script, which tell it where to get the token.
 
-        ``given 0`` means from standard input, so they suit only a script that reads no data there.
+        ``given 0`` makes the script read it from standard input. A script that reads data there needs
+        `arguments_beside_data` instead.
         """
         match self.source.origin:
             case Origin.SECRET | Origin.FILE:

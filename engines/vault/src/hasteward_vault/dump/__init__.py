@@ -70,7 +70,11 @@ class _CheckingSink:
         return self._sink.position + self._spool.length
 
     def write(self, data: bytes | memoryview) -> None:
-        """Check the bytes and spool them. Once the spool is full, everything goes straight to the sink."""
+        """Check the bytes and spool them. Once the spool is full, everything goes straight to the sink.
+
+        The spool is a temporary file, which keeps a slow repository from making the server's request time
+        out.
+        """
         with unproven_if_damaged("the Raft snapshot"):
             self._archive.feed(data)
         if not self._spool.add(data):
@@ -133,7 +137,10 @@ def _warn_of_token_expiry(context: EngineContext, member: MemberEvidence, token_
 def _stream_snapshot(
     writer: SectionWriter, pod: PodRef, token_access: Access, *, is_token_invalid: bool
 ) -> None:
-    """Stream the snapshot from the pod. If the server refuses the token, the error says how to fix that."""
+    """Stream the snapshot from the pod. If the server refuses the token, the error says how to fix that.
+
+    `is_token_invalid` chooses that hint: a new token if it is known to be invalid, and otherwise a policy.
+    """
     try:
         writer.stream(
             _SECTION,

@@ -115,9 +115,7 @@ class Archive:
         return view[missing:]
 
     def _begin_file(self, header: bytes, offset: int) -> None:
-        """Validate the tar header found at `offset`, and get ready for its file. A zeroed header ends the
-        tar.
-        """
+        """Validate the tar header at `offset`, and get ready for its file. A zeroed header ends the tar."""
         if not any(header):
             self._ended = True
             return

@@ -67,7 +67,10 @@ def newest_meta_page(file_start: bytes) -> MetaPage:
 
 
 def _meta_offsets(file_start: bytes) -> Iterator[int]:
-    """Yield the offsets at which a meta page may be: 0, and every possible page size."""
+    """Yield the offsets at which a meta page may be: 0, and every possible page size.
+
+    The second meta page begins one page into the file, but the page size is itself stored in the meta pages.
+    """
     offset = 0
     while offset <= min(len(file_start) - _PAGE_HEADER.size, _LARGEST_PAGE):
         yield offset
@@ -129,9 +132,7 @@ class Bucket:
         yield from self._items_below(self.inline or self._read_page(self.root), _MAX_DEPTH)
 
     def _items_below(self, page: bytes, levels_left: int) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the keys and values in the subtree of `page`. `levels_left` stops a loop in a damaged
-        file.
-        """
+        """Yield the keys and values below `page`. `levels_left` ends a cycle of pages in a damaged file."""
         if _is_leaf(page):
             yield from ((key, value) for is_bucket, key, value in _parse_leaf(page) if not is_bucket)
             return
@@ -152,9 +153,7 @@ class Bucket:
         return next((row for row in rows if row.key == key), None)
 
     def _descend(self, choose_child: Callable[[list[_BranchRow]], int]) -> bytes:
-        """Walk from the root to a leaf page and return it. `choose_child` picks the next page at each
-        branch.
-        """
+        """Walk from the root to a leaf page and return it. `choose_child` picks the page at each branch."""
         page = self.inline or self._read_page(self.root)
         for _ in range(_MAX_DEPTH):
             if _is_leaf(page):

@@ -38,6 +38,7 @@ def expiry(reading: Reading[Lifetime]) -> Check | None:
     """
     match reading:
         case Known(Lifetime(left=int(left)) as token) if left < _SOON:
+            # A token that is still due after its renewal has reached its maximum lifetime.
             if token.renewable and not token.due:
                 text = f"the token expires unless hasteward uses it again within {_span(left)}"
             else:

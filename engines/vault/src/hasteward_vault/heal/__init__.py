@@ -81,7 +81,7 @@ class _Capture(ClusterStep):
     captures: Captures
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Raise Refused if the member leads or follows."""
+        """Raise Refused if the member leads or follows, because its files could change during the capture."""
         self._require_idle(context, act)
         del record
         return {}
@@ -109,6 +109,7 @@ class _Capture(ClusterStep):
         version = status.version if status is not None else ""
 
         def produce(sink: DumpSink) -> DumpProof:
+            """Stream a tar of the Raft files into `sink`, then check that the member is still idle."""
             writer = SectionWriter(context, sink, Algorithm.SHA256)
             argv = script(CAPTURE, act.args["data"])
             writer.stream("raft-data", "", pod, argv, end_marker=_END_MARKER)
@@ -123,7 +124,7 @@ class _RemovePeer(ClusterStep):
     """Removes a peer from the Raft configuration, through the leader."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Raise Refused if a peer without a pod answers again."""
+        """Raise Refused if the peer to remove has no pod, but is no longer proven to be dead."""
         del record
         _, analysis = self.read_with_leader(context)
         if self._may_be_alive(analysis, act.args["peer"]):
@@ -150,6 +151,7 @@ class _RemovePeer(ClusterStep):
         peer = act.args["peer"]
         if peer not in {match.peer.id for match in analysis.peers} or self._may_be_alive(analysis, peer):
             return
+        # Following counts as a recovery only if the member did not follow when the plan was made.
         if act.member == analysis.leader or record.preconditions.get("follows") == "no":
             self.require_not_recovered(analysis, act.member)
         if act.member in analysis.reached:

@@ -37,7 +37,7 @@ class ClusterState(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ClusterStep(StepHandler):
-    """A step that needs no preparation and cannot be undone."""
+    """The base of this engine's repair steps. By default, a step needs no preparation and has no undo."""
 
     cluster: ClusterRef
 

@@ -86,7 +86,10 @@ class RestartSurvivor(_BootstrapStep):
     """Deletes the survivor's pod; its StatefulSet recreates it on the same volume."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Check that the majority is still lost, unless the survivor leads already."""
+        """Check that the majority is still lost, unless the survivor leads already.
+
+        It leads if its server has restarted meanwhile, and has applied `raft/peers.json`.
+        """
         analysis = self.read(context).analysis
         if analysis.leader != act.member:
             self.require_majority_lost(context, record, analysis)

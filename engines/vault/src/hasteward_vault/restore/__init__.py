@@ -105,7 +105,10 @@ def _keep_live_data(context: EngineContext, target: RestoreTarget) -> tuple[str,
 
 
 def _delete_kept(context: EngineContext, target: RestoreTarget) -> None:
-    """Delete the kept file, since nothing was replaced. Triage reports it if that fails."""
+    """Delete the copy of the live data after the server has refused the snapshot, so nothing was replaced.
+
+    A failure is ignored: triage reports a file that is left.
+    """
     if target.kept:
         with contextlib.suppress(HastewardError):
             delete_file(context, target.pod, target.kept)
@@ -186,6 +189,7 @@ def _withhold_sums(chunks: Iterable[memoryview]) -> Iterator[bytes | memoryview]
         chunk_offset = archive.length
         with unproven_if_damaged("the stored snapshot"):
             archive.feed(chunk)
+        # `proof_offset` is where SHA256SUMS begins; 0 until its header has arrived.
         if not archive.proof_offset:
             yield chunk
             continue
@@ -219,6 +223,7 @@ def _wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: Res
         evidence = collect(context, cluster)
         analysis = analyse(evidence)
         problem = _why_unhealthy(evidence, analysis, target)
+        # The two texts are equal if the members are unsealed, but no leader is proven.
         if problem == analysis.reason and lacks_token(evidence):
             text = "the restored cluster does not accept the token, so its leader is unknown"
             context.reporter.emit(Warned("restore.token", f"{text}; its members are unsealed; {NEW_TOKEN}"))

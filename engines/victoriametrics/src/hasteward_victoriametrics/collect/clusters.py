@@ -43,6 +43,7 @@ def _describe_server(body: Json) -> FoundCluster:
     annotated = body["metadata"].get("annotations") or {}
     options: dict[str, Value] = {}
     for option in OPTIONS:
+        # An option with `verbs` belongs to a single command, and is no setting of the server.
         if option.verbs or option.name == "pod":
             continue
         key = _PREFIX + option.name.replace("_", "-")

@@ -33,6 +33,7 @@ _HARMLESS = re.compile("BUG: there is no http server at|.* remove restore lock f
 def check_installed(context: EngineContext, place: Place, program: str) -> Check:
     """Check that `program` is installed, and for vmbackup also the tools that make and delete a snapshot."""
     clients = ("curl|wget", "setsid") if program == "vmbackup" else ()
+    # "a|b" accepts either program. The official images have /vmbackup-prod and /vmrestore-prod.
     return check_programs(context, place, f"{program}|/{program}-prod", *clients)
 
 
@@ -58,6 +59,7 @@ class Program:
     """vmbackup or vmrestore in one place. Raises InvalidInput or DependencyError if it cannot be run."""
 
     def __init__(self, context: EngineContext, place: Place, name: str) -> None:
+        """Check the user's ``--vm-flag`` values, and that the program `name` is installed in `place`."""
         given = context.options.get("vm_flag")
         self._flags = given if isinstance(given, tuple) else ()
         # a flag without "=" would take the next one for its value

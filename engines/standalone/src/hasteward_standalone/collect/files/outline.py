@@ -13,7 +13,8 @@ from hasteward_standalone.facts.patterns import Patterns
 
 #: a file that every data directory has, and the ``--db-type`` of its server
 SERVER_FILES = {"PG_VERSION": "postgres", "ibdata1": "mysql", "WiredTiger": "mongo"}
-#: a clean shutdown removes or empties the second file
+#: Tests whether the server with the marker file $p still runs, or crashed. A clean shutdown removes or
+#: empties the file $f beside it.
 _IN_USE = """case $p in
   */PG_VERSION) f=postmaster.pid ;; */ibdata1) f=ibtmp1 ;; */WiredTiger) f=mongod.lock ;;
 esac
@@ -53,7 +54,8 @@ def read_outline(
 ) -> Outline:
     """Read the subdirectories and database server files of a directory that is saved as a tar.
 
-    For a directory that restic reads itself, `local_files` fills the outline instead.
+    The outline reveals running servers, and folders that are moved during the backup. For a directory that
+    restic reads itself, `local_files` fills it instead.
     """
 
     def inodes_by_path(lines: str) -> dict[str, str]:
@@ -74,8 +76,9 @@ def moved_folders(
 ) -> list[str]:
     """Return the new paths of the folders that were renamed during a backup, which may have missed them.
 
-    A folder counts only if it has a file from before the backup, because a temporary folder often gets the
-    inode of a deleted folder.
+    A rename shows as an inode from `before` the backup that has another path `after` it. But a new folder
+    often reuses the inode of a deleted folder, so a folder counts only if it has a file older than the
+    backup.
     """
     earlier: dict[str, str] = {}
     for outline in before:
@@ -91,6 +94,9 @@ def moved_folders(
 
 
 def live_servers(context: EngineContext, where: Place, outline: Outline) -> Iterator[tuple[str, str]]:
-    """Yield the data directory and the ``--db-type`` of each server that was not shut down."""
+    """Yield the data directory and the ``--db-type`` of each server that was not shut down.
+
+    A copy of such a database server's files may be inconsistent.
+    """
     for file in map(PurePosixPath, filter_paths(context, where, _IN_USE, "/", sorted(outline.server_files))):
         yield str(file.parent), SERVER_FILES[file.name]

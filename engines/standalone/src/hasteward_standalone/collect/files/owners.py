@@ -24,7 +24,11 @@ class ChangedOwner:
 
 
 def owner_ids_by_name(owners: Collection[tuple[int, int]]) -> dict[str, dict[str, int]]:
-    """Return the ids in these (uid, gid) pairs by kind and name. Ids without a name here are left out."""
+    """Look up the names for these (uid, gid) pairs, and return ``{"user": {NAME: ID}, "group": {...}}``.
+
+    A backup stores this, because the names may have other ids where it is restored. Ids without a name on
+    this machine are left out.
+    """
     users = {}
     groups = {}
     for uid, gid in owners:

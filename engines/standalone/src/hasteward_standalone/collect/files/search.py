@@ -80,8 +80,9 @@ class SearchResult:
     def staying(self) -> list[str]:
         """The outermost live paths that a restore must leave in place, because hasteward needs them.
 
-        A path in a ``.hasteward-*`` folder of a subdirectory is represented by that folder. Such folders at
-        the top are not live, and are left out.
+        A path inside ``SUBDIR/.hasteward-*`` is shortened to that folder, so that all of it stays. A path
+        inside a top-level ``.hasteward-*`` folder is dropped, because a restore does not move these folders
+        anyway.
         """
         paths = set()
         for path in self.needed:
@@ -94,9 +95,11 @@ class SearchResult:
 def search(context: EngineContext, where: Place, folder: str) -> SearchResult:
     """Search `folder` for repositories, hasteward's own files, and subdirectories that were restored.
 
-    The directory may be missing. Symbolic links are not followed.
+    A restore must leave the repositories and hasteward's files in place, and must respect the locks and
+    records in those subdirectories. `folder` may be missing. Symbolic links are not followed.
     """
     own_files = dict(_inodes_and_names(context.own_paths())) if isinstance(where, HostRef) else {}
+    # A folder named "keys" may be part of a restic repository.
     names = sorted({"keys", RECORD, SWAP_MARKER, *own_files.values()} - {""})
     tests = _find_tests(names, own_files)
     output = script_output(context, where, _SEARCH, folder, _LOOK, f"/{'/'.join(names)}/", *tests)
@@ -106,6 +109,7 @@ def search(context: EngineContext, where: Place, folder: str) -> SearchResult:
             own_files = {}  # our inodes mean nothing on another machine
     needed: set[str] = set()
     nested = set()
+    # `kind` is "repository", "restored", or the path's device:inode.
     for kind, path in zip(fields[::2], fields[1::2], strict=True):
         relative = path[len("./") :]
         if path == ".":
@@ -134,7 +138,10 @@ def repository_above(context: EngineContext, where: Place, folder: str) -> str:
 
 
 def _inodes_and_names(paths: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield ``device:inode`` and the name of each path, and of every symbolic link on the way to it."""
+    """Yield ``device:inode`` and the name of each path, and of every symbolic link on the way to it.
+
+    The links count too, because a restore that moved such a link would make the path unreachable.
+    """
     waiting = list(map(Path, paths))
     seen = set()
     while waiting:

@@ -54,7 +54,7 @@ l=$(ls -A -- "$1") || exit 1
 [ -z "$4" ] || { du -sk -- "$1/" | cut -f1; exit; }
 echo 0"""
 _RESOLVE = r"""for p; do printf '%s\0' "$(readlink -f "$p" || readlink "$p")"; done 2>/dev/null"""
-#: so many paths fit into the URL of an exec
+#: the number of paths that fit into the URL of a Kubernetes exec request
 _PATHS_PER_EXEC = 30
 
 
@@ -121,7 +121,10 @@ def run_restore_command(
 
 
 def require_readable(context: EngineContext, where: Place, folders: Sequence[str]) -> None:
-    """Raise RunFailed if a directory is missing or unreadable, because it would seem to have no kept data."""
+    """Raise RunFailed if a directory is missing or unreadable.
+
+    Without this check, such a directory would look as if no restore had kept any files in it.
+    """
     for folder in folders:
         script_output(context, where, 'cd -- "$1" && ls >/dev/null', folder)
 

@@ -129,7 +129,10 @@ exec <"$d/copy" && rm -rf -- "$d" && cat
 
 
 def may_be_database(size: int) -> bool:
-    """Return whether a file of this size can be a SQLite database. This saves opening most files."""
+    """Return whether a file of this size can be a SQLite database, which consists of whole pages.
+
+    This cheap test saves opening most files.
+    """
     return size > 0 and size % _PAGE == 0
 
 

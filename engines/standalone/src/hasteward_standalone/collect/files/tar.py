@@ -98,11 +98,12 @@ class Tar:
     def excluding(
         self, patterns: Patterns, paths: Sequence[str], spared: Sequence[str] = ()
     ) -> tuple[list[str], str]:
-        """Return tar's options and standard input that leave out `paths`, except the `spared` paths.
+        """Return the options and the standard input that make tar leave out the excluded files.
 
-        `paths` are the entries that match `patterns`. A pattern for a single name becomes an option, which
-        every tar understands, unless it matches a spared path or the directory itself ("."). The remaining
-        paths are listed on standard input.
+        `paths` are the entries that match `patterns`; the `spared` paths are saved all the same. A pattern
+        for a plain name, such as ``*.log``, becomes ``--exclude``, which every tar understands. That is not
+        possible if it also matches a spared path or ".". Paths that no option covers are listed on standard
+        input.
         """
         name_patterns = []
         for pattern in patterns.relative:
@@ -141,7 +142,10 @@ def find_tar(context: EngineContext, where: Place) -> Tar:
 
 
 def needs_gnu_tar(context: EngineContext, where: Place, folder: str) -> bool:
-    """Return whether only GNU tar could extract an archive of this directory. True if unknown."""
+    """Return whether a directory has sparse files, long names or huge files; True if that is unknown.
+
+    GNU tar stores these in a form that other tars cannot extract.
+    """
     answer = capture(context, where, ["sh", "-c", _SPECIAL, "sh", folder])
     return answer.stdout.strip() != b"0"
 

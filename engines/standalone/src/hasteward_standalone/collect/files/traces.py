@@ -88,7 +88,8 @@ class RelatedTraces:
     def require_free(self, ours: Iterable[str] = ()) -> None:
         """Raise Refused if another run holds a lock on one of the directories.
 
-        `ours` are directories that this run has locked. Locks there are ignored: other runs are backing off.
+        `ours` are directories that this run has locked. All locks in them are ignored: they are either this
+        run's, or belong to runs that have seen our lock and are giving up.
         """
         ignored: set[str] = set()
         for path in ours:

@@ -58,7 +58,11 @@ class Usage:
 def measure_stream(
     context: EngineContext, where: Place, folder: str, *, volumes: Iterable[str], exclude: Patterns, tar: Tar
 ) -> Usage | None:
-    """Measure a directory by the space that its entries take in a tar; None if it cannot be listed."""
+    """Estimate the bytes that a directory's entries take in a tar, for the comparison between backups.
+
+    `volumes` are the mount points inside it, which get totals of their own. Return None if the directory
+    cannot be listed, as in an image without find or stat.
+    """
     usage = Usage(folder, volumes)
     header = _GNU_HEADER if tar.gnu else tarfile.BLOCKSIZE
     rest = b""
@@ -81,6 +85,7 @@ def measure_stream(
             usage.links.append(path)
 
     def write(data: bytes | memoryview) -> None:
+        """Count each complete line of the listing, and keep an incomplete last line for the next chunk."""
         nonlocal rest
         *lines, rest = (rest + data).split(b"\n")
         for line in lines:

@@ -44,7 +44,11 @@ class CollectionName(NamedTuple):
 
     @property
     def owner(self) -> CollectionName:
-        """For a ``system.buckets.*`` collection, the name of its time series; otherwise the name itself."""
+        """The name by which users know this collection.
+
+        A time series X stores its documents in ``system.buckets.X``, whose owner is X. Any other name is its
+        own owner.
+        """
         return CollectionName(self.database, self.collection.removeprefix(BUCKETS))
 
 
@@ -130,7 +134,10 @@ class Prelude:
         return OPLOG in self.names
 
     def without_validation(self, names: Sequence[CollectionName]) -> Prelude:
-        """Return a prelude in which the named collections keep their validators, but switched off."""
+        """Return a prelude in which the named collections keep their validators, but switched off.
+
+        This lets a login that cannot bypass validation load documents which a validator would reject.
+        """
         off = {"validationLevel": "off"}
         changed = (
             collection.with_options(off) if collection.name in names else collection
@@ -164,7 +171,9 @@ class ArchiveReader:
     def __init__(self) -> None:
         self._buffer = bytearray()
         self._begun = False
+        # the documents of the first block so far; None once that block is complete
         self._prelude: list[Mapping[str, Any]] | None = []
+        # the header of the block that is being read; None between blocks
         self._header: Mapping[str, Any] | None = None
         self._unfinished_collections = 0
 

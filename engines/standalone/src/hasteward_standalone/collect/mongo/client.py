@@ -172,7 +172,8 @@ class Client:
     ) -> contextlib.AbstractContextManager[Coprocess]:
         """Start a shell script as a coprocess, with all that it needs to call the tools.
 
-        It gets `arguments`, then the login options, and is fed the configuration with the URI and password.
+        Its arguments are `arguments`, followed by the login options. The YAML with the URI and the password
+        arrives through a pipe. `what` names the script in messages.
         """
         argv = [*self._shell_command(script), *arguments, *self._login_options()]
         return coprocess(context, self.place, argv, what=what, feed=self._configuration(context))
@@ -237,6 +238,7 @@ class Client:
         return ["sh", "-c", script, "sh"]
 
     def _login_options(self) -> list[str]:
+        """Return the tools' options for logging in, without the password, which is passed in ``--config``."""
         login = [f"--username={self.user}"] if self.user else []
         if self.auth_database == EXTERNAL and not self.password:
             login.append("--authenticationMechanism=MONGODB-X509")
@@ -245,8 +247,9 @@ class Client:
         return ["--serverSelectionTimeout=10", *login]
 
     def _configuration(self, context: EngineContext) -> str:
-        """Return the YAML for the tools' ``--config``, which keeps the URI and password off the command
-        line.
+        """Return the YAML for the tools' ``--config``, with the connection URI and the password.
+
+        This keeps both off the command line.
         """
         address = self.address
         query = {"appName": f"hasteward-{context.run.id}"}
@@ -295,7 +298,10 @@ def _yaml_escaped(text: str) -> str:
 
 
 def oplog_archive(server: Prelude, entries: Sequence[Mapping[str, Any]]) -> list[Piece]:
-    """Return an archive that holds only these oplog entries, for mongorestore to replay on `server`."""
+    """Return an archive that holds only these oplog entries, for mongorestore to replay on `server`.
+
+    This is how commands are run without a MongoDB shell or driver.
+    """
     return [Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),)), *as_pieces(entries)]
 
 
@@ -315,7 +321,10 @@ def drop(name: CollectionName) -> Mapping[str, Any]:
 
 
 def find_tools(context: EngineContext, place: Place) -> Algorithm:
-    """Return the digest that streams from `place` use. Raise DependencyError if it has no mongodump."""
+    """Check that `place` has mongodump, and return the digest algorithm that is available there.
+
+    Raise DependencyError if mongodump is missing.
+    """
     answer = capture(context, place, ["sh", "-c", "command -v mongodump"])
     if answer.exit_status != 0:
         raise missing_tool_error("mongodump", place)

@@ -16,6 +16,8 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
 
     Two sources are combined: the catalog has only the largest collections, and the archive's prelude lacks
     the collections created during the dump.
+
+    `place` narrows the list: (), (database,) or (database, collection).
     """
     reader = ArchiveReader()
     catalog = source.manifest.catalog

@@ -69,8 +69,9 @@ class JournalRecord:
     def subject(self) -> RunSubject | None:
         """The databases and the cluster that the run worked on.
 
-        It is None if the run recorded no cluster (as earlier releases did) and only added data, because that
-        data may be a copy for any cluster.
+        They decide whose run it is when several configured clusters share a server. None means unknown: the
+        record is of a release that stored no cluster, and its run replaced nothing, so it may have made a
+        copy for any cluster.
         """
         if not self.cluster and self.phase is Phase.DONE and not self.outgoing:
             return None
@@ -78,9 +79,10 @@ class JournalRecord:
 
     @property
     def is_at_home(self) -> bool:
-        """Whether the record is in a journal that its run can have written, and not in a copied database.
+        """Whether the record was found in the journal to which its run wrote it.
 
-        A run writes to the server's journal, or to the journal in the first of its databases.
+        A run writes to the server's journal, or to the journal in the first of its databases by name. A
+        record anywhere else came along when somebody copied that database.
         """
         return self.home in {JOURNAL.database, min(self.databases, default="")}
 
@@ -99,7 +101,11 @@ class ServerState:
     share: ServerShare = field(default_factory=ServerShare)
 
     def owns(self, name: CollectionName) -> bool:
-        """Return whether a staged or kept collection belongs to this cluster, which may share its server."""
+        """Return whether a staged or kept collection belongs to this cluster, which may share its server.
+
+        That is decided by the runs that began at the time in the collection's name. If the journal has no
+        such run (None), the database alone decides.
+        """
         subjects = [
             record.subject
             for record in self.runs
@@ -134,7 +140,11 @@ class ServerState:
 
     @property
     def restores(self) -> Restores:
-        """The history of restores and undos in core's format. An undo that was rolled back does not count."""
+        """The history of restores and undos, in the format from which core decides what can be undone.
+
+        A run counts as having changed live data if it has swapped or is swapping, or if it loaded a time
+        series under its live name. An undo that has not swapped, or was rolled back, is left out.
+        """
         done = [record for record in self.runs if record.phase is Phase.DONE]
         undoable = {record.run for record in done} - {record.undoes for record in done}
         restores = Restores(undoable=frozenset(undoable))
@@ -150,12 +160,16 @@ class ServerState:
 
     @property
     def staged(self) -> list[CollectionName]:
-        """This cluster's collections that were never live: loaded by a restore, or copied aside in vain."""
+        """This cluster's collections that were never live: loaded, or copied for a swap that never began."""
         return [name for name in (*self._with_prefix(NEW), *self.spare_copies) if self.owns(name)]
 
     @property
     def spare_copies(self) -> list[CollectionName]:
-        """The copies of live collections made by a run that ended before its swap. They may be partial."""
+        """The copies of live collections made by a run that ended before its swap. They may be partial.
+
+        A login that cannot rename copies the live collections aside first. It records them as `outgoing` only
+        when the swap begins, so copies without such a record are not needed for an undo.
+        """
         jobs_with_kept_data = {record.job for record in self.journal if record.outgoing or not record.copies}
         aborted_jobs = {record.job for record in self.journal} - jobs_with_kept_data
         return [name for name in self._with_prefix(OLD) if job_of(name) in aborted_jobs]
@@ -168,8 +182,9 @@ class ServerState:
 
     @property
     def foreign_swaps(self) -> list[CollectionName]:
-        """The collections staged by another login's run that has already begun to replace live
-        collections.
+        """The collections staged by another login's run that is in the middle of its swap.
+
+        Its journal is not visible to us. The swap shows in that the run has both staged and kept collections.
         """
         jobs = set(map(job_of, self._with_prefix(OLD)))
         return [name for name in self.foreign if job_of(name) in jobs]
@@ -216,7 +231,7 @@ def journal_in(home: str) -> CollectionName:
 
 
 def lock_in(home: str) -> CollectionName:
-    """Return the name of the lock collection in the database `home`."""
+    """Return the name of the lock collection in the database `home`; prefixed in a user's database."""
     return CollectionName(home, "lock" if home == JOURNAL.database else "hasteward_lock")
 
 
@@ -289,7 +304,10 @@ def row_of(record: JournalRecord, number: int) -> dict[str, Any]:
 
 
 def require_no_foreign_restore(foreign: Sequence[CollectionName], databases: Sequence[str]) -> None:
-    """Raise Refused if another login's restore has staged a collection (`foreign`) in these databases."""
+    """Raise Refused if another login's restore has staged a collection (`foreign`) in these databases.
+
+    This login cannot see that run's journal, so it cannot tell how far the run has come.
+    """
     for name in foreign:
         if name.database not in databases:
             continue

@@ -45,7 +45,7 @@ wait
 put "$release" "$later" "$@" >/dev/null
 """
 _TICK, _TOCK, _RELEASED = "tick", "tock", "released"
-#: a holder is dead if so many readings, a second apart, are the same
+#: a holder is dead if its claim is unchanged in this many readings, a second apart
 _READINGS = 15
 
 
@@ -81,9 +81,10 @@ def require_free(context: EngineContext, client: Client, listing: Prelude, *, bu
 
 
 def _require_released(context: EngineContext, client: Client, lock: CollectionName) -> int:
-    """Return the number of the last claim, once it is known to be released or dead.
+    """Raise Refused if a live run holds the lock. Otherwise, return the number of the last claim.
 
-    The claim is polled every second. If it changes, its holder is alive, and Refused is raised.
+    A holder keeps changing its claim as a heartbeat, so the claim is polled every second. If it never
+    changes, the holder has died, and the lock counts as free.
     """
     first = claim = _last_claim(context, client, lock)
     for _ in range(_READINGS):
@@ -98,6 +99,7 @@ def _require_released(context: EngineContext, client: Client, lock: CollectionNa
 
 
 def _as_printf_format(payload: bytes) -> str:
+    """Encode bytes as octal escapes for printf, so that binary data can be passed as a shell argument."""
     return "".join(f"\\{byte:03o}" for byte in payload)
 
 
@@ -148,11 +150,13 @@ def locked(context: EngineContext, client: Client, *, oplog: bool) -> Iterator[E
             with client.explaining_errors():
                 holder.ask("")
         except RunFailed as error:
+            # A duplicate key or collection means that another run was faster with its claim.
             if "E11000" in error.message or "NamespaceExists" in error.message:
                 raise _lock_held_error(_last_claim(context, client, lock), client) from error
             raise
 
         def check() -> None:
+            """Raise if the shell that holds the lock no longer answers, or another run has taken the lock."""
             context.check_lease()
             holder.ask("")
             if _last_claim(context, client, lock).run != our_claim.run:

@@ -108,6 +108,7 @@ def as_pieces(entries: Iterable[Mapping[str, Any]]) -> Iterator[Piece]:
 
 def _redirected(entry: Mapping[str, Any], operation: Operation, name: CollectionName) -> Mapping[str, Any]:
     """Return a copy of an oplog entry that applies its `operation` to the collection `name`."""
+    # Only a write to a document has a key; anything else is a command.
     if operation.key is not None:
         return {**entry, "ns": str(name)}
     # In a command, o2 names the files of a new collection, and a server that has these files aborts.
@@ -129,6 +130,11 @@ class Renamer:
         stored: Callable[[CollectionName], CollectionName | None],
         written: Callable[[Operation], CollectionName | None] | None,
     ) -> None:
+        """Take the functions that give the new name of a `stored` collection, and of a `written` one.
+
+        `written` is called for the writes in the oplog. Either function returns None to leave its argument
+        out. If `written` itself is None, the whole oplog is left out.
+        """
         self._stored = stored
         self._written = written
         self._spool: IO[bytes] | None = None
@@ -137,9 +143,7 @@ class Renamer:
         self._positions = itertools.count()
 
     def rename_all(self, pieces: Iterable[Piece]) -> Iterator[Piece]:
-        """Yield the pieces of a whole archive with their new names, and remove the temporary file at the
-        end.
-        """
+        """Yield the pieces of a whole archive under their new names, then remove the temporary file."""
         with contextlib.closing(self):
             for piece in pieces:
                 yield from self.rename(piece)
@@ -147,7 +151,8 @@ class Renamer:
     def rename(self, piece: Piece) -> Iterator[Piece]:
         """Yield the next piece under its new name, or nothing if it is left out.
 
-        The oplog is held back, and is yielded as a whole when its end arrives.
+        The oplog is held back in a temporary file until its end arrives. Only then is it known which writes
+        go to data that is deleted later, and have to be left out.
         """
         if isinstance(piece, Prelude):
             yield self._renamed_prelude(piece)
@@ -212,7 +217,8 @@ class Renamer:
     def _is_deleted_later(self, operation: Operation) -> bool:
         """Return whether the oplog later deletes the document or drops the collection of this write.
 
-        Each call advances the position, so call it once for every operation, in order.
+        Such a write is not replayed: the dump may lack its target, and the server would reject it. Each call
+        advances the position in the oplog, so call it once for every operation, in order.
         """
         position = next(self._positions)
         return any(position < self._deleted.get((operation.name, key), 0) for key in (operation.key, None))

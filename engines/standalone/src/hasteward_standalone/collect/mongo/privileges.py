@@ -44,7 +44,11 @@ class MongoPrivileges:
 
     @cached_property
     def can_rename(self) -> bool:
-        """Whether the login can run applyOps, the tools' only way to rename. Only administrators can."""
+        """Whether the login can rename collections. Otherwise, a restore has to copy them.
+
+        The tools can rename only through applyOps, which only administrators may run. The login must also be
+        able to write to the server's journal.
+        """
         if self._client.scratch:
             return True
         try:
@@ -85,8 +89,9 @@ class MongoPrivileges:
 
     @cached_property
     def _apply_ops_error(self) -> str:
-        """The server's error for a deliberately invalid applyOps, which tells whether the command is
-        allowed.
+        """The server's error for a deliberately invalid applyOps, which changes nothing.
+
+        The server checks privileges first, so the error tells whether the login may run that command.
         """
         archive = oplog_archive(self.server, [{"op": "x", "ns": str(JOURNAL), "o": {"_id": 0}}])
         return self._error_of(

@@ -13,7 +13,11 @@ from hasteward_standalone.collect.mongo.oplog import Operation, Renamer
 
 
 def saved_databases(manifest: Manifest, stored: Prelude, wanted: Sequence[str]) -> set[str]:
-    """Return the names of a snapshot's databases. Raise InvalidInput if it lacks a `wanted` database."""
+    """Return the names of a snapshot's databases. Raise InvalidInput if it lacks a `wanted` database.
+
+    `stored` is the archive's list of collections. The catalog adds databases that were created during the
+    dump.
+    """
     saved = {*databases_of(stored), *manifest.catalog.get("databases", ())}
     if unknown := sorted(set(wanted) - saved):
         raise InvalidInput(
@@ -37,13 +41,15 @@ class Selector:
     """
 
     def __init__(self, wanted: Callable[[CollectionName], bool], patterns: Sequence[str] = ()) -> None:
+        """Keep the collections for which `wanted` is true. `patterns` are from ``--exclude-table-data``."""
         self._wanted = wanted
         self._patterns = patterns
         self._renamer = Renamer(self._stored, self._written)
 
     def select(self, piece: Piece) -> Iterator[Piece]:
-        """Yield what the selection keeps of the archive's next piece. An emptied collection gets the CRC
-        0.
+        """Yield what the selection keeps of the archive's next piece.
+
+        If a collection is saved without its documents, its end marker gets the CRC of no data, which is 0.
         """
         if isinstance(piece, Documents) and self.empties(piece.name):
             return

@@ -44,7 +44,6 @@ class Comparison:
     """Compares the directories of a new backup with the last backup, to notice lost data.
 
     Each directory is measured after it was read, so that data which vanished meanwhile counts as lost.
-    `previous` and `earlier` are as in `DumpOptions`.
     """
 
     def __init__(
@@ -55,6 +54,11 @@ class Comparison:
         earlier: Earlier | None,
         may_be_empty: Collection[str],
     ) -> None:
+        """Prepare the comparison of directories in `where`.
+
+        `previous` returns the last backup of this series. `earlier` finds other backups of a directory, in
+        case that backup lacks it. The paths in `may_be_empty` may lose their files without a report.
+        """
         self._context = context
         self._where = where
         self._previous = previous
@@ -76,7 +80,10 @@ class Comparison:
         )
 
     def conclude(self, proof: DumpProof) -> DumpProof:
-        """Report the gaps, and add to the proof what the next backup is compared with."""
+        """Report volumes that have lost their files, and links that have replaced saved data.
+
+        Return `proof` with the current volumes, links and sizes added, for the next backup to compare with.
+        """
         volumes: dict[str, list[str]] = {}
         states: dict[str, VolumeState] = {}
         links: list[str] = []

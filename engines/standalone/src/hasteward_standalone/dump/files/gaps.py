@@ -75,7 +75,12 @@ def check_volumes(
     recorded: Mapping[str, VolumeState],
     usage: Usage | None,
 ) -> dict[str, VolumeState]:
-    """Report the `recorded` volumes whose files are away. Return the volumes to record now."""
+    """Report a gap for each volume that had files at the last backup, and is now empty or not mounted.
+
+    `recorded` are the volumes of the last backup, and `mounts` those mounted now. Return the states to store
+    in the new backup. A missed volume keeps its old size there, so that it is reported until its files are
+    back.
+    """
     states = {}
     for path in dict.fromkeys((*mounts, *recorded)):
         _, obstacle = measure(context, where, path, sized=False)
@@ -100,6 +105,8 @@ def _is_missed(before: VolumeState, size: int | None, obstacle: str, *, is_mount
     Sizes are compared, because an application goes on writing into a bare mount point, so new files there
     prove nothing. A removed mount point keeps its earlier state. A volume that was missed stays missed until
     it is mounted and has at least half its former size.
+
+    `obstacle` is ``absent`` or ``empty`` if the mount point is so now. `size` is None if it was not measured.
     """
     if obstacle == "absent":
         return before["missed"]

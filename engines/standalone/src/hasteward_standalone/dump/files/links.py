@@ -58,6 +58,7 @@ def check_links(
     gone: dict[str, str] = {}
     if previous is not None:
         recorded = previous.manifest.catalog.get(LINKS, {})
+        # The last backup has sorted its links into harmless ones, and those that had replaced data.
         ordinary = set(recorded.get("ordinary", "").split())
         replaced = set(recorded.get("replaced", "").split())
         outward = _outward_links(
@@ -94,6 +95,8 @@ def _lately_gone(
     """Return the digests of the top-level paths that have disappeared lately, each with the day.
 
     They are remembered because moving a folder may span several backups before a link takes its place.
+    `present` are the paths in the new backup. The digests in `ordinary_links` were mere links, and had no
+    data to lose.
     """
     today = context.clock.now().date()
     missing = (_digest(name) for name in last.file_sizes if name not in present)

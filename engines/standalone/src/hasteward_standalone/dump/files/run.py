@@ -200,7 +200,10 @@ def dump(
 
 
 def _owner_names(folders: Sequence[_Folder]) -> dict[str, dict[str, int]]:
-    """Return the ids of the users and groups that own files in the directories, by kind and name."""
+    """Return the ids of the users and groups that own files in the directories, by kind and name.
+
+    The backup stores them, so that a restore on another machine can give the files to the same names.
+    """
     owners: set[tuple[int, int]] = set()
     for folder in folders:
         owners |= folder.outline.owners
@@ -259,7 +262,8 @@ def _restored_subdirectories(
 ) -> list[str]:
     """Return the full paths of the saved subdirectories that have restores of their own.
 
-    If the directories were `walked` locally, these are known already. Otherwise they are searched for.
+    A restore there would disturb the backup too, so their locks and records have to be checked. If the
+    directories were `walked` locally, the paths are known already. Otherwise they are searched for.
     """
     context = replace(context, own_paths=tuple)  # hasteward's own files need not be found
     paths = []
@@ -322,9 +326,9 @@ def _check_empty(
 ) -> None:
     """Raise Refused if all directories are empty, or if an empty directory had files in its last backup.
 
-    Such a backup would hide a data loss. Other empty directories get a warning: their files may be in backups
-    of another path, name or repository, or their volume was never mounted. The `allowed` directories may be
-    empty as long as another directory has files.
+    Such a backup would hide a data loss. `earlier` finds a directory's backups; without it, an empty
+    directory is refused too. A directory that is not known to have had files gets only a warning. The
+    `allowed` directories (``--may-be-empty``) pass silently, as long as another directory has files.
     """
     empty = [folder for folder in folders if folder.is_empty]
     all_empty = len(empty) == len(folders)
@@ -352,7 +356,7 @@ def _check_empty(
 
 
 def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
-    """Report the gaps that are known before the directory is read."""
+    """Report a gap if the search for SQLite databases has failed, and for each running database server."""
     name = folder.name
     if folder.unsearched:
         text = f"SQLite databases in {name} are saved as files, as they cannot be found: {folder.unsearched}"
@@ -397,7 +401,7 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
 
 
 class _BackupPass:
-    """One pass over the directories."""
+    """One attempt to save the directories. It is repeated once if folders were moved meanwhile."""
 
     def __init__(
         self, context: EngineContext, where: Place, folders: Sequence[_Folder], comparison: Comparison | None
@@ -418,7 +422,10 @@ class _BackupPass:
         return moved_folders(self._context, self._where, before, list(self._outlines_after.values()))
 
     def report(self, moved: Sequence[str]) -> None:
-        """Report the gaps of this pass, once it is known to be the last."""
+        """Report a gap for SQLite databases without a consistent copy, and for the `moved` folders.
+
+        Call this only for the pass that is stored: the gaps of a discarded pass do not matter.
+        """
         emit = self._context.reporter.emit
         for name, reason in self._copy_failures.items():
             text = f"{printable_name(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
@@ -467,7 +474,11 @@ class _BackupPass:
         )
 
     def _walk_again(self, folder: _Folder, begun: int) -> list[str]:
-        """Measure a directory that restic has read. Return the files that have changed since `begun`."""
+        """Walk a directory after restic has read it, and return the files changed since `begun` (in ns).
+
+        The walk also collects the sizes for the comparison with the last backup, and the inodes that reveal
+        moved folders.
+        """
         usage = (
             self._comparison.begin_tree(folder.parts, folder.exclude)
             if self._comparison
@@ -483,9 +494,7 @@ class _BackupPass:
         return changed
 
     def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
-        """Write a consistent copy of the SQLite database `name` to the local `file`, and return its
-        length.
-        """
+        """Write a consistent copy of the SQLite database `name` to the local `file`; return its length."""
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
             with file.open("wb") as opened:
@@ -538,8 +547,9 @@ class _BackupPass:
     def _copy_databases(self, folder: _Folder, copy: _Copy, torn: Callable[[], bool] = lambda: False) -> None:
         """Save a consistent copy of each SQLite database in `folder`, or record why that has failed.
 
-        A database without a copy is still saved as a plain file. The failure is raised only if it has another
-        cause than the copy, or if `torn` says that a partial copy is already in the stream.
+        `copy` stores one database and returns its length. If it fails (``dump.failed``), the backup goes on,
+        because the database is still saved as a plain file. That is impossible if `torn` says that a partial
+        copy is already in the stream. Then, as for any other error, the failure is raised.
         """
         for name in (f"{folder.name}/{path}" for path in folder.databases):
             try:

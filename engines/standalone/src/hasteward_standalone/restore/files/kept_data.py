@@ -72,6 +72,7 @@ def _kept_data(context: EngineContext, site: Site, *, locked: bool = False) -> I
         for folder in traces.kept:
             if is_excluded(context, site, path, folder):
                 continue
+            # An unreadable folder may have its own name as a stand-in for its run, which is not to be shown.
             run = folder.run.removeprefix(folder.name) or traces.run_at(folder.job)
             yield KeptData(f"{path}/{folder.name}", origin, run, folder.job)
         if locked or not traces.running:

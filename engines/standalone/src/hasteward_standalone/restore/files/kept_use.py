@@ -87,6 +87,7 @@ def find_holders(context: EngineContext, where: Place, folder: str) -> list[Hold
 
 
 def _is_working_directory(path: Path) -> bool:
+    """Return whether `path` is the working directory of this process."""
     try:
         return path.samefile(".")
     except OSError:
@@ -94,7 +95,10 @@ def _is_working_directory(path: Path) -> bool:
 
 
 def _is_of_this_run(pid: str) -> bool:
-    """Return whether a process of this machine is hasteward, was started by it, or has ended."""
+    """Return whether a process of this machine is hasteward, was started by it, or has ended.
+
+    Such a process is not reported as a user of replaced files. Its parents are followed up through /proc.
+    """
     ancestor = pid
     while ancestor != str(os.getpid()):
         try:
@@ -162,6 +166,7 @@ def in_use(context: EngineContext, where: Place, chosen: Sequence[KeptData]) -> 
 def _is_never_deleted(context: EngineContext, where: Place, folder: str) -> bool:
     """Return whether a kept folder contains a mount, a repository or a file that hasteward needs.
 
-    A discard refuses such a folder even if it is forced, with a better message than "in use".
+    A discard refuses such a folder even if it is forced. So it is not reported as "in use", which would hide
+    that more exact refusal.
     """
     return bool(script_output(context, where, _HAS_MOUNT, folder) or search(context, where, folder).needed)

@@ -25,7 +25,7 @@ from hasteward_standalone.collect.files.owners import (
 )
 
 _FLAG = "--ownership-by-name"
-#: neither useradd nor systemd hands out the ids from here on, and they exist in a user namespace too
+#: neither useradd nor systemd assigns ids in this range, and they exist in a user namespace too
 _FIRST_SPARE_ID = 60800
 _CAPABILITIES = "security.capability"
 

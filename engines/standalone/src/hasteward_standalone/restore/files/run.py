@@ -205,15 +205,15 @@ class _Restore:
             yield f"more in {target.path} ({len(paths) - _MAX_NAMED_FILES})"
 
     def carry_out(self) -> RestoreOutcome:
-        """Record the run, extract the backup, swap it in, and delete the old files unless they are to be
-        kept.
+        """Record the run, extract the backup, swap it in, and keep or delete the old files.
 
         If extracting fails or the swap is reverted, the extracted files are removed again.
         """
         context = self.stage.context
         where = self.site.where
         run = self.stage.context.run
-        # a new directory that keeps nothing has no past to record, and is then equal to the saved one
+        # With --no-keep-old, a directory that the restore creates gets no record, so that it equals the saved
+        # one.
         unrecorded = () if self.options.keep_old else self.absent
         records = {path: record for path, record in self.site.records.items() if path not in unrecorded}
         begun = {path: record.begun(run.id, run.job) for path, record in records.items()}
@@ -252,8 +252,9 @@ class _Restore:
         return RestoreOutcome(tuple(files.parts.folder for files in arranged), tuple(kept), tuple(checks))
 
     def _require_still_empty(self) -> None:
-        """Refuse to go on if files have appeared in a destination that the plan took to be absent or
-        empty.
+        """Raise Refused if files have appeared in a destination that the plan needed to be absent or empty.
+
+        Nobody has confirmed that these files may be replaced.
         """
         for target in self.targets:
             path = target.path
@@ -324,9 +325,7 @@ def _must_be_empty(target: DirectoryTarget, *, force: bool) -> bool:
 
 
 def _check_names(saved: DirectoryBackup, options: RestoreOptions, folders: Sequence[str]) -> None:
-    """Raise InvalidInput if the snapshot lacks a directory, or if databases were selected instead of
-    paths.
-    """
+    """Raise InvalidInput if the snapshot lacks one of `folders`, or if databases were selected."""
     unknown = [folder for folder in folders if folder not in saved.sizes]
     if unknown or options.databases:
         raise InvalidInput(
@@ -344,6 +343,7 @@ def _check_target(
     Return its state: ``absent``, ``empty``, ``swapping``, or "" if it has entries.
     """
     path = target.path
+    # `target.folder` is the saved path, which differs from the destination with --into.
     elsewhere = target.path != target.folder
     _, state = measure(context, where, path, sized=False)
     original_is_missing = state == "absent" and not elsewhere
@@ -354,7 +354,8 @@ def _check_target(
             hint="mount it; to restore without that volume, create the directory",
             code="files.absent",
         )
-    # in a container it would be created outside its volume, and be lost with it
+    # Only a full restore on this machine creates a missing directory. In a container, it would be created
+    # outside any volume, and be lost with the container.
     if original_is_missing and (target.wanted.include or not is_here(where)):
         raise InvalidInput(
             f"there is no directory {path} in {where}", hint="create it, empty", code="files.absent"

@@ -145,6 +145,7 @@ class Site:
         """
         traces = {}
         for folder, parts in self.folders.items():
+            # after("") gives all recorded runs.
             own_runs = self.overlap.at[folder].restores.after("")
             for part in parts.parts:
                 part_traces = self.overlap.at[part.path]
@@ -163,10 +164,11 @@ class Site:
 
     @property
     def records(self) -> dict[str, Restores]:
-        """The records of restores to update, by path: every directory's, and every volume's that has entries.
+        """The histories of restores that a run must update, by path.
 
-        A run adds itself to all records, even if it changes only some directories, so that all runs have an
-        order.
+        Every directory is included, and a volume inside it only if it has a history already. A run adds
+        itself to all of them, even if it changes only some directories, so that an undo can tell which run
+        was the last.
         """
         records = {path: traces.restores for path, traces in self.traces.items()}
         return {path: record for path, record in records.items() if path in self.folders or record.entries}
@@ -252,6 +254,7 @@ def _hold_lock_files(context: EngineContext, where: HostRef, paths: Sequence[str
     argv = ["sh", "-c", _HOLD, "sh", f"holds:{LOCK_PREFIX}{context.run.id}-{secrets.token_hex(4)}", *paths]
 
     def check() -> None:
+        """Raise Refused if the shell that holds the lock has ended, or one of its lock files is gone."""
         context.check_lease()
         with contextlib.suppress(RunFailed):
             if holder.ask("") == "held":

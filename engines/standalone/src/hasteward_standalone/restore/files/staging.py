@@ -88,8 +88,9 @@ class DirectoryTarget:
 class StagedDirectory:
     """The `parts` of a directory that are ready for their swaps.
 
-    If these take only some entries: the paths that were `extracted`, those of them that are `incoming`, and
-    the entries that are `replaced` and `added`.
+    The other fields are set only if some live entries stay. `extracted` are all paths from the backup, and
+    `incoming` those that move in. The swapped entries are `replaced` if they are live now, and otherwise
+    `added`.
     """
 
     parts: DirectoryParts
@@ -120,10 +121,9 @@ class Stage:
         return self.name.replace(NEW_PREFIX, f"{NEW_PREFIX}tree-")
 
     def fill(self, targets: Sequence[DirectoryTarget]) -> list[str]:
-        """Extract the backup beside the live files, and overwrite SQLite databases with their consistent
-        copies.
+        """Extract the backup beside the live files, and return a line for each item that was verified.
 
-        Return a line for each item that was verified.
+        Each extracted SQLite database is then overwritten with its consistent copy from the backup.
         """
         by_folder = {target.folder: target for target in targets}
         databases = {}  # by saved path: the staging folder, and the path in it
@@ -149,8 +149,9 @@ class Stage:
     ) -> Iterable[tuple[str, Chunks, str]]:
         """Yield the name, the bytes to upload and the digest of each directory or SQLite copy.
 
-        A tree, or a selection of files, is repacked into a new tar. The digest is "" unless the stored digest
-        applies.
+        `targets` has the directories among `names`. A restic tree, or a selection of files, is repacked into
+        a new tar. The digest is the manifest's if the stored bytes are sent unchanged and the destination has
+        the same algorithm. Otherwise it is "", and the upload computes it.
         """
         if self.saved.tree or any(target.wanted.include for target in targets.values()):
             for name, chunks in self.saved.read(names):
@@ -168,7 +169,7 @@ class Stage:
                 yield folder_name(section.name), stored, ""
 
     def _extract_with_restic(self, target: DirectoryTarget) -> str:
-        """Let restic write a local directory into its staging folder, and return the line on what was
+        """Let restic restore a local directory into its staging folder; return a line on what was
         verified.
         """
         assert self.saved.tree  # noqa: S101  for the type checker
@@ -238,7 +239,11 @@ class Stage:
         )
 
     def _sqlite_databases(self, target: DirectoryTarget, live: Listing, extracted: Listing) -> set[str]:
-        """Return the SQLite databases that the backup names, plus others recognised by their sidecars."""
+        """Return the SQLite databases that the backup names, plus others recognised by their sidecars.
+
+        A database must be swapped together with its -wal, -shm and -journal files, because those of another
+        version would corrupt it.
+        """
         databases = set(target.wanted.databases)
         candidates = [path for path in with_sidecar_names(live, extracted) if path not in databases]
         for folder in (target.path, f"{target.path}/{self.name}"):

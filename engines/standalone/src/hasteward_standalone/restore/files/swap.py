@@ -320,9 +320,9 @@ def swap_all(
 
 
 def with_recovery(plan: Plan, directories: Mapping[str, Traces]) -> Plan:
-    """Return `plan`, preceded by the steps that settle unfinished swaps and remove leftovers.
+    """Return `plan`, preceded by the steps that finish or revert interrupted swaps and remove leftovers.
 
-    In Kubernetes, the unfinished run may still be at work.
+    The steps say "unfinished" rather than "interrupted", because in Kubernetes that run may still be at work.
     """
     half_swapped = [path for path, traces in directories.items() if traces.half]
     steps = []
@@ -347,6 +347,7 @@ def recover(context: EngineContext, where: Place, directories: Mapping[str, Trac
     """
     done = []
     for path, traces in directories.items():
+        # A kept folder that is not marked with its run is incomplete, and is removed if it has no files.
         if traces.half or traces.leftovers or not all(folder.run for folder in traces.kept):
             answer = _run_script(context, where, _RECOVER, path)
             _require_success(answer, f"recovering {path} in {where}")

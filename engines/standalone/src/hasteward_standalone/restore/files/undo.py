@@ -102,9 +102,7 @@ def undo_restore(
 
 
 def _kept_by(site: Site, run: str) -> dict[str, RestoreFolder]:
-    """Return the folder in which `run` has kept the replaced files, for each directory that has such a
-    folder.
-    """
+    """Return the folders in which `run` has kept replaced files, by the path of their directory."""
     folders = {}
     for path, traces in site.traces.items():
         if folder := traces.of(run):
@@ -113,7 +111,10 @@ def _kept_by(site: Site, run: str) -> dict[str, RestoreFolder]:
 
 
 def _missing_files(context: EngineContext, site: Site, run: str) -> dict[str, str]:
-    """Describe, by directory, how many files somebody has taken out of the folder that `run` kept."""
+    """Describe, by directory, how many files somebody has taken out of the folder that `run` kept.
+
+    An undo cannot bring these back. A directory with an unfinished swap is skipped: its files are half moved.
+    """
     missing = {}
     for path, folder in _kept_by(site, run).items():
         if site.traces[path].half:
@@ -137,6 +138,7 @@ def _swap_back(
     scopes = {path: _limit_undo(context, site, path, folder) for path, folder in sources.items()}
     swaps = []
     for path, folder in sources.items():
+        # If the undo is rolled back, the files are kept again under their original mark.
         mark = f"{undone_run} undo {folder.undoes}" if folder.undoes else f"{undone_run} restore"
         rollback = Rollback(site.free_name(folder.job, old), mark)
         swaps.append(Swap(site.parts[path], folder.name, old, f"{run.id} undo {undone_run}", rollback))
@@ -196,8 +198,9 @@ def _describe_files(path: str, scope: SwapScope | None) -> str:
 
 
 def _require_undoable(site: Site, run: str, chosen: Mapping[str, RestoreFolder]) -> None:
-    """Raise Refused if `run` kept nothing, a kept folder is unreadable, or a later restore is not undone
-    yet.
+    """Raise Refused if `run` kept nothing, a kept folder is unreadable, or a later restore is not undone.
+
+    `chosen` are the folders with the files that `run` has replaced, by directory.
     """
     if not chosen:
         raise Refused(
@@ -249,7 +252,7 @@ def _remove_leftovers(context: EngineContext, cluster: ClusterRef, planned: Site
         return PutBack(run, planned_only=True)
     with planned.locked(context) as (locked, site):
         end_orphans(locked, site.where)
-        # first, because they may have filled the volume
+        # The leftovers are removed before the records are written, because they may have filled the volume.
         removed = recover(locked, site.where, site.traces)
         store_records(locked, site.where, site.records)
     return PutBack(run, tuple(removed))

@@ -35,10 +35,10 @@ fi
 def distribute_to_parts(
     context: EngineContext, where: Place, parts: DirectoryParts, new: str
 ) -> DirectoryParts:
-    """Distribute the extracted files, so that each volume or other part has its own in the folder `new`.
+    """Move the extracted files of each volume or other part into a folder `new` inside that part.
 
-    Files for paths that cannot be replaced are deleted. Return `parts` without the volumes that the snapshot
-    lacks, which are left as they are.
+    The swap then only has to rename within one volume. Files for paths that cannot be replaced are deleted.
+    Return `parts` without the volumes that the snapshot lacks, which are left as they are.
     """
     root = f"{parts.folder}/{new}"
     for path in parts.left:
@@ -46,6 +46,8 @@ def distribute_to_parts(
     not_in_snapshot = set()
     for part in reversed(parts.parts):
         if not part.below:
+            # The top directory's files are in place. The marker makes the swap restore its owner and mode
+            # too.
             _run(context, where, ["touch", f"{root}/.hasteward-own"], part.path)
             continue
         kind = "volume" if part.volume else "folder"

@@ -123,6 +123,7 @@ def restore(
             raise outdated(f"the time series {', '.join(sorted(new))} was created")
         session.clean_up()
         with session.loading(record):
+            # These empty collections reveal it if somebody drops a database during the load.
             session.create({name: {} for name in staging.canaries})
             session.drop(given_up=dropped)
             prelude = stored.without_validation(scope.validated if scope.relaxed else [])
@@ -138,7 +139,10 @@ def restore(
 def _make_live(
     session: Session, goal: JournalRecord, *, planned: ServerState, keep_old: bool
 ) -> JournalRecord:
-    """Swap the loaded collections in, keep or drop the replaced collections, and return the final record."""
+    """Swap the loaded collections in, keep or drop the replaced collections, and return the final record.
+
+    `planned` is the state for which the plan was confirmed; collections created since are never dropped.
+    """
     method = "copying" if goal.copies else "renaming"
     session.context.reporter.emit(PhaseStarted("swap", f"{method} the collections"))
     before = session.state
@@ -264,17 +268,16 @@ def _count_replaced(state: ServerState, record: JournalRecord) -> Counter[str]:
 
 
 def _require_planned(state: ServerState, planned: ServerState, record: JournalRecord) -> None:
-    """Raise Refused if the swap would replace data in a database that was empty when the plan was
-    confirmed.
+    """Raise Refused if a database that was empty in the `planned` state has collections now.
+
+    The swap would replace them, and nobody has confirmed that.
     """
     if new := sorted(_count_replaced(state, record).keys() - _count_replaced(planned, record).keys()):
         raise outdated(f"somebody has created collections in {', '.join(new)}")
 
 
 def _notes_on_limits(state: ServerState, stored: Prelude, record: JournalRecord) -> tuple[str, ...]:
-    """Return the plan's notes on MongoDB's limits: the swap, consistency, TTL indexes, time series,
-    versions.
-    """
+    """Return the plan's notes on the swap, consistency, TTL indexes, time series and server versions."""
     notes = swap_notes(state, record)
     if not stored.has_oplog:
         notes.append("the backup is not of one moment: writes during its dump are in it only in part")

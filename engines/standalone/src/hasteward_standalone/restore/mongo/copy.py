@@ -20,10 +20,11 @@ from hasteward_standalone.restore.mongo.session import Session
 
 
 def copy(session: Session, source: Collection, to: CollectionName, *, drop: bool = False) -> None:
-    """Copy a collection with its options and indexes. With `drop`, an existing collection `to` is dropped
-    first.
+    """Copy a collection with its options and indexes, for a login that cannot rename it.
 
-    If the validator rejects old documents and `to` may be dropped, the copy is repeated with validation off.
+    With `drop`, an existing collection `to` is dropped first. If the validator rejects old documents, the
+    copy is repeated with validation off. That drops the partial copy, so it needs `drop`, or a `to` of
+    hasteward's own.
     """
     try:
         _copy(session, source, to, drop=drop, relaxed=False)
@@ -44,6 +45,7 @@ def _copy(session: Session, source: Collection, to: CollectionName, *, drop: boo
     options = list(session.memory_options)
     if session.rights.can_bypass_validation(to.database):
         options.append(BYPASS)
+    # The tools refuse to drop system.js, so it only gains the stored functions that it lacks.
     if to.collection != FUNCTIONS:
         options.append("--stopOnError")
         if drop:

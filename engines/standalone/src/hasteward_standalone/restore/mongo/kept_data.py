@@ -35,8 +35,9 @@ def list_kept(context: EngineContext, client: Client) -> tuple[KeptData, ...]:
 
 
 def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]) -> None:
-    """Drop the `chosen` kept collections under the lock. Incomplete time series only lose their mark.
+    """Drop the `chosen` kept collections under the lock.
 
+    An incomplete time series is live data and is not dropped: the journal only stops calling it incomplete.
     Discarding a part of what a run has kept is safe, because an undo refuses if any collection is missing.
     """
     rights = MongoPrivileges(context, client, client.listing(context))
@@ -58,7 +59,8 @@ def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]
 def _kept_data(state: ServerState) -> Iterator[KeptData]:
     """Yield this cluster's staged and replaced collections, and its databases with incomplete time series."""
     by_job = {record.job: record for record in state.journal}
-    # an undo that was rolled back has given its own name to what an earlier run keeps
+    # The UUID identifies the run better than the time in the name: an undo that was rolled back has renamed
+    # the collections of an earlier run after itself.
     by_uuid = {}
     for swap in state.runs:
         if swap.phase is not Phase.ABANDONED:

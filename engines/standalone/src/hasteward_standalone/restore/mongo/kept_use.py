@@ -69,7 +69,10 @@ def record_digests(session: Session, run: str) -> None:
 
 
 def in_use(context: EngineContext, client: Client, chosen: Sequence[KeptData]) -> dict[str, str]:
-    """Return the kept collections that were written to, by name."""
+    """Return the `chosen` kept collections that were written to since their swap, each with a reason.
+
+    Discarding them would lose these writes. A collection without a recorded digest is not reported.
+    """
     state = read_state(context, client)
     digests = {record.run: record.digests for record in state.runs}
     collections = {str(collection.name): collection for collection in state.listing.collections}

@@ -54,6 +54,8 @@ def scope_of(
     left_out += [f"the time series {name}" for name in skipped]
     if accounts:
         left_out.append("users and roles")
+    # The oplog is missed only if these databases were written during the dump. The catalog lists them by
+    # their names before --as.
     sources = options.databases if options.rename else writable
     if stored.has_oplog and set(sources) & set(manifest.catalog.get("written", sources)):
         left_out.append("the writes during the dump (the data is then not of one moment)")
@@ -89,8 +91,9 @@ def _time_series_to_skip(
 ) -> list[CollectionName]:
     """Return the snapshot's time series that a login without applyOps leaves out.
 
-    A role for a single database may not write their buckets at all. For a server-wide role this cannot be
-    probed, so existing time series are skipped: none is dropped for a load that may fail.
+    A login with roles for single databases cannot load time series at all, so all are skipped. Whether a
+    server-wide role can is not known beforehand. It skips those that exist, because they would have to be
+    dropped for a load that may fail.
     """
     live = set(rights.server.names)
     is_server_wide = rights.can_write(JOURNAL.database)

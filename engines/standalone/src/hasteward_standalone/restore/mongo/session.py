@@ -53,7 +53,11 @@ class Session:
 
     @cached_property
     def memory_options(self) -> tuple[str, ...]:
-        """The options that keep mongorestore and a server in the same container within its memory limit."""
+        """The options that keep mongorestore and a server in the same container within its memory limit.
+
+        They reduce the collections that are loaded at once to as many as fit into half of the free memory. If
+        none fits, or the limit is unknown, the batches are made smaller too.
+        """
         context = self.context
         client = self.client
         if client.address.remote:
@@ -84,6 +88,7 @@ class Session:
     def write(self, record: JournalRecord) -> None:
         """Append a record to its journal in the server, and to `state`."""
         name = journal_in(record.home)
+        # The record's _id is the number of records in that journal; 0 means that it has to be created.
         number = sum(earlier.home == record.home for earlier in (*self.state.journal, *self.state.copied))
         self._closable_runs.add(record.run)
         if self.rights.can_rename:
@@ -143,6 +148,8 @@ class Session:
             name for name in state.staged if job_of(name) not in spared and rights.can_write(name.database)
         )
         for record in ended:
+            # An abandoned record clears the mark of the time series that it lists, so it omits the incomplete
+            # ones.
             marked = {str(name) for name in state.incomplete} & set(record.in_place)
             self.write(replace(record, phase=Phase.ABANDONED, in_place=sorted(set(record.in_place) - marked)))
             for name in sorted(marked):
@@ -151,9 +158,7 @@ class Session:
 
     @contextlib.contextmanager
     def loading(self, record: JournalRecord) -> Iterator[None]:
-        """Write `record` to the journal for a block that loads data, and drop that data if the block
-        fails.
-        """
+        """Write `record` to the journal before a block that loads data; drop that data if the block fails."""
         if record not in self.state.open_runs:
             self.write(record)
         try:

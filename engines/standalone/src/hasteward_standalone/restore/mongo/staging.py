@@ -33,6 +33,11 @@ class Staging:
     """
 
     def __init__(self, stored: Prelude, databases: Sequence[str], job: str, *, accounts: bool) -> None:
+        """Prepare to load `databases` from the archive whose collections `stored` lists.
+
+        `job` is the run's start time, which goes into the staging names. With `accounts`, users and roles are
+        loaded too.
+        """
         self._databases = databases
         self._prefix = NEW + job
         self._accounts = accounts
@@ -44,7 +49,8 @@ class Staging:
         self._expected_names = {
             collection.name for collection in chosen if collection.kind is not CollectionKind.VIEW
         }
-        #: If a database is dropped during the load, mongorestore just goes on. Only these would be missing.
+        # An empty collection for each database, created before the load. If somebody drops the database
+        # meanwhile, mongorestore just goes on, and only the missing canary shows it.
         self.canaries = [CollectionName(database, f"{self._prefix}_") for database in databases]
         self.time_series = {entry.name for entry in chosen if entry.kind is CollectionKind.TIME_SERIES}
         self.views = views_of(chosen)

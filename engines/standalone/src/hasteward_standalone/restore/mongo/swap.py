@@ -57,8 +57,9 @@ def swap_notes(state: ServerState, record: JournalRecord) -> list[str]:
 
 
 def free_name(prefix: str, name: CollectionName, taken: set[CollectionName]) -> CollectionName:
-    """Return an unused name ``PREFIX_COLLECTION``, shortened or numbered if necessary, and add it to
-    `taken`.
+    """Return an unused name ``PREFIX_COLLECTION`` in the same database, and add it to `taken`.
+
+    The name is shortened or numbered if necessary.
     """
     max_bytes = _MAX_NAMESPACE_BYTES - len(name.database.encode()) - 1
     base = f"{prefix}_{name.collection}".encode()[:max_bytes].decode(errors="ignore").rstrip(".")
@@ -133,7 +134,8 @@ def _remaining_commands(state: ServerState, record: JournalRecord) -> Iterator[E
 def bystanders(state: ServerState, swapped: JournalRecord) -> dict[str, str]:
     """Return the live collections that others have created since a swap, as names by UUID.
 
-    A collection is left out if reverting the swap needs its name.
+    They can stay live when the swap is reverted. A collection is left out if an old collection needs its name
+    back.
     """
     needed = _pending_renames(state, replace(swapped, incoming=swapped.outgoing))
     others = (

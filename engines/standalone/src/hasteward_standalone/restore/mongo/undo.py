@@ -44,7 +44,8 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     rights.require(sorted({record.home, *record.databases}))
     if not rights.can_rename:
         require_no_foreign_restore(state.foreign, record.databases)
-    # an undo that has changed nothing yet is given up if it can no longer be whole
+    # Before its swap, an interrupted restore is only cleaned up. So is an interrupted undo, if collections
+    # that it was to bring back have been dropped.
     existing_uuids = state.listing.uuids
     if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - existing_uuids):
         return _remove_leftovers(context, cluster, client, state, record, rights=rights)
@@ -152,7 +153,8 @@ def _require_undoable(state: ServerState, undone: JournalRecord) -> None:
 def _was_copied_back(state: ServerState, undone: JournalRecord) -> bool:
     """Return whether the collections that a run loaded are live again under new UUIDs.
 
-    That is so if every later restore of its databases was undone, and some later run worked by copying.
+    An undo by a login that cannot rename copies collections back, which gives them new UUIDs. This is taken
+    to have happened if every later restore of these databases was undone, and a later run worked by copying.
     """
     position = [record.run for record in state.runs].index(undone.run)
     swaps = (record for record in state.runs[position + 1 :] if record.phase is not Phase.ABANDONED)
