@@ -78,6 +78,7 @@ class Backups:
         """
         view = self._desk.look()
         if view is None:
+            await asyncio.sleep(_RETRY * self._scale)
             return
         method = backup["spec"].get("method", "barmanObjectStore")
         reason, message = _refusal(view, backup["spec"], method)
