@@ -74,7 +74,7 @@ class StatefulSets(Controller):
         stems = [f"{row['metadata']['name']}-{meta['name']}-" for row in item["spec"]["volumeClaimTemplates"]]
         for claim in self.store.listing(CLAIMS, meta["namespace"]):
             name = claim["metadata"]["name"]
-            number = name.rsplit("-", 1)[1]
+            number = name.rsplit("-", 1)[-1]
             stem = name.removesuffix(number)
             belongs_to_set = stem in stems and number.isdigit()
             if belongs_to_set and int(number) not in ordinals and int(number) not in pods:
