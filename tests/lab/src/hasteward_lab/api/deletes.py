@@ -32,7 +32,7 @@ async def answer(request: web.Request, target: Target, context: ApiContext) -> w
     dry = "All" in (query.getall("dryRun", []) or options.get("dryRun") or [])
     grace = None if requested_grace is None else int(requested_grace)
     if target.verb == "deletecollection":
-        return _delete_collection(request, target, context, grace, propagation)
+        return _delete_collection(request, target, context, grace, propagation, dry=dry)
     stored = events.stored(target.resource)
     old = context.store.get(stored, target.namespace, target.name)
     _check_preconditions(options, target, old)
@@ -50,7 +50,13 @@ async def answer(request: web.Request, target: Target, context: ApiContext) -> w
 
 
 def _delete_collection(
-    request: web.Request, target: Target, context: ApiContext, grace: int | None, propagation: str
+    request: web.Request,
+    target: Target,
+    context: ApiContext,
+    grace: int | None,
+    propagation: str,
+    *,
+    dry: bool,
 ) -> web.Response:
     """Delete every object that matches the request's selectors, and respond with the list of them."""
     query = request.query
@@ -60,7 +66,7 @@ def _delete_collection(
     for item in selected:
         meta = item["metadata"]
         context.store.delete(
-            stored, meta.get("namespace", ""), meta["name"], grace=grace, propagation=propagation
+            stored, meta.get("namespace", ""), meta["name"], grace=grace, propagation=propagation, dry=dry
         )
     version = {"resourceVersion": str(context.store.version)}
     return lists.respond(request, target.resource, selected, version, context)
