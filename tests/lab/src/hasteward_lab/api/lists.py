@@ -36,7 +36,7 @@ def answer(request: web.Request, target: Target, context: ApiContext) -> web.Res
     try:
         rows = context.store.listing_at(stored, namespace, version)
     except ApiError as error:
-        if error.code == 410 and start:
+        if error.code == 410 and query.get("continue"):
             raise ApiError(410, _STALE_TOKEN_MESSAGE) from None
         raise
     rows = [events.shown(target.resource, item) for item in rows if _sort_key(item) > start]
