@@ -37,6 +37,10 @@ class Loop:
         """Whether the operator is running."""
         return self._up.is_set()
 
+    async def wait_until_up(self) -> None:
+        """Wait until the operator is running."""
+        await self._up.wait()
+
     def up(self) -> None:
         """Start the operator; it reconciles everything afresh."""
         self._up.set()

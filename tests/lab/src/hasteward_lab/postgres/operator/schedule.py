@@ -35,8 +35,9 @@ class Scheduler:
     async def run(self) -> None:
         """Process schedules until the lab stops."""
         while True:
+            await self._loop.wait_until_up()
             self._wake.clear()
-            waits = [self._reconcile(item) for item in self._cluster_schedules()] if self._loop.is_up else []
+            waits = [self._reconcile(item) for item in self._cluster_schedules()]
             due = min((wait for wait in waits if wait is not None), default=None)
             await woken(self._wake, due)
 
