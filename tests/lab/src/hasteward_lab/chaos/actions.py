@@ -183,7 +183,7 @@ ACTIONS = (
     ),
     Action(
         "unschedulable",
-        "let pods whose name contains this find no node",
+        "let pods whose name begins with this find no node",
         lambda lab, given: lab.add_fault("unschedulable", name=given["pod"]),
         (POD,),
         "clear-faults",
