@@ -73,9 +73,10 @@ class Maker:
     @property
     def password(self) -> Object | None:
         """The Secret reference of the agents' password; None if they authenticate by token."""
-        secret_ref: Object | None = (
-            self.spec["galera"]["agent"].get("basicAuth", {}).get("passwordSecretKeyRef")
-        )
+        auth = self.spec["galera"]["agent"].get("basicAuth", {})
+        if not auth.get("enabled"):
+            return None
+        secret_ref: Object | None = auth.get("passwordSecretKeyRef")
         return secret_ref
 
     @property
