@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import importlib
 import subprocess
 import sys
@@ -12,10 +13,11 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 TABLES = [*ROOT.glob("*/src/*/deprecated.py"), *ROOT.glob("engines/*/src/*/deprecated.py")]
+PACKAGES = {file.parent.name: file.parent for file in sorted(TABLES)}
 
 
 @pytest.mark.no_cover
-@pytest.mark.parametrize("package", sorted(file.parent.name for file in TABLES))
+@pytest.mark.parametrize("package", PACKAGES)
 def test_every_row_leads_somewhere(package: str) -> None:
     rows = vars(importlib.import_module(f"{package}.deprecated"))
 
@@ -25,6 +27,20 @@ def test_every_row_leads_somewhere(package: str) -> None:
     for module_name, old_names in rows["MOVED_NAMES"].items():
         module = importlib.import_module(f"{package}.{module_name}")
         assert [name for name in old_names if not hasattr(module, name)] == []
+
+
+@pytest.mark.no_cover
+@pytest.mark.parametrize("package", PACKAGES)
+def test_no_package_calls_a_function_that_is_named_like_an_old_module(package: str) -> None:
+    """Importing the old module would replace the function, because Python sets it on its package."""
+    rows = vars(importlib.import_module(f"{package}.deprecated"))
+
+    for old_module in rows.get("MOVED", {}) | rows.get("MERGED", {}):
+        *folders, name = old_module.split(".")
+        init = PACKAGES[package].joinpath(*folders, "__init__.py")
+        if init.exists():
+            calls = [node for node in ast.walk(ast.parse(init.read_text())) if isinstance(node, ast.Call)]
+            assert name not in {ast.unparse(call.func) for call in calls}, old_module
 
 
 @pytest.mark.parametrize(

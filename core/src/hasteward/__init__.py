@@ -15,11 +15,12 @@ from hasteward import deprecated
 
 __version__ = "0.2.1"
 
+# Before any module of ours is imported: with EAGER_IMPORT set, lazy_loader imports them at once.
+deprecated.install_finders()
+
 # The public names are listed in __init__.pyi. They are loaded lazily: `hasteward --version` needs none.
 _load_public_name, _, _public_names = lazy_loader.attach_stub(__name__, __file__)
 __all__ = ["__version__", *_public_names, *deprecated.former_names(__name__)]  # noqa: PLE0604 - all strings
-
-deprecated.install_finders()
 
 
 def __getattr__(name: str) -> object:

@@ -41,8 +41,8 @@ MOVED_NAMES = {
     "diagnose.space": {"more_space": "space_advice"},
     "dump.choose": {"Choice": "ChosenMember", "staleness": "staleness_gaps"},
     "facts.archive": {"first_point": "first_recoverability_point", "since_first": "retained_backups"},
-    "facts.capture": {"State": "FilesState"},
     "facts.capacity": {"human": "hasteward.rounded_size"},
+    "facts.capture": {"State": "FilesState"},
     "facts.files": {"Look": "DirectoryInspection", "Start": "WalStart", "parse_look": "parse_inspection"},
     "facts.lineage": {"past": "stretches_past"},
     "facts.native": {"Declared": "DeclaredMethod", "declared": "declared_methods"},
@@ -95,4 +95,4 @@ MOVED_NAMES = {
     "recover.servers": {"keep": "keep_scratch_cluster"},
 }
 
-MERGED = {"collect.wal": "collect.deep_triage", "collect.connections": "collect.deep_triage"}
+MERGED = {"collect.connections": "collect.deep_triage", "collect.wal": "collect.deep_triage"}

@@ -413,10 +413,11 @@ MOVED_NAMES = {
         "restricts": "supports_restrict",
     },
     "postgresql.restore.scripts.sequences": {"advanced": "parse_advanced"},
+    "postgresql.restore.scripts.server_settings": {"server_settings": "server_setting_statements"},
     "postgresql.restore.server.cleanup": {"drop_made": "drop_created", "drop_ours": "drop_own_database"},
     "postgresql.restore.server.history": {"with_free_job": "with_unique_job"},
     "postgresql.restore.server.lock": {"Exclusive": "LockedServer", "exclusive": "lock_server"},
-    "postgresql.restore.server.survey": {"leftovers": "find_leftovers"},
+    "postgresql.restore.server.survey": {"leftovers": "find_leftovers", "survey": "survey_server"},
     "postgresql.restore.server.swap": {
         "committed": "was_committed",
         "standbys_caught_up": "wait_for_standbys",
@@ -430,7 +431,7 @@ MOVED_NAMES = {
 }
 
 MERGED = {
+    "comparison.fractions": "comparison.pairs",
     "mysql.comparison.command": "mysql.comparison.compare",
     "mysql.recovery.dropped_keys": "mysql.recovery.doubts",
-    "comparison.fractions": "comparison.pairs",
 }

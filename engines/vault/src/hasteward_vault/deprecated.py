@@ -9,6 +9,7 @@ MOVED = {
 }
 MERGED = {"facts.formatting": "restore.preconditions"}
 MOVED_NAMES = {
+    "collect.scripts": {"ask": "ask_server"},
     "evidence": {"Watched": "AutopilotPeer"},
     "facts.answers": {"parse_watched": "parse_autopilot", "said": "error_message"},
     "facts.bolt": {"Head": "MetaPage", "head": "newest_meta_page"},

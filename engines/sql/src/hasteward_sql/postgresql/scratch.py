@@ -56,7 +56,7 @@ from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
 from hasteward_sql.postgresql.restore.load.snapshot import SnapshotLoader
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, PreparedRestore, Texts
-from hasteward_sql.postgresql.restore.server.survey import survey
+from hasteward_sql.postgresql.restore.server.survey import survey_server
 
 #: With these settings the server connects to nothing, accepts no remote connection and runs no external
 #: program. No option can change them.
@@ -169,7 +169,7 @@ class PostgresScratch:
         self._target = prepare(
             self.context,
             destination,
-            survey(self.context, login, loading=True),
+            survey_server(self.context, login, loading=True),
             source,
             options,
             notes_for=lambda _: [],

@@ -22,7 +22,7 @@ from hasteward import (
 )
 from hasteward_vault.analyse.leadership import claims_to_lead, leads
 from hasteward_vault.collect.files import with_files
-from hasteward_vault.collect.scripts import ask
+from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import (
     NO_LIFETIME,
@@ -186,7 +186,7 @@ def _query_local_server(
     Raises ValueError if BAO_ADDR or VAULT_ADDR may point to another server, whose status would be mistaken
     for this member's.
     """
-    parts = ask(context, pod_of(cluster, name, stateful_set.container), STATUS, stateful_set.data)
+    parts = ask_server(context, pod_of(cluster, name, stateful_set.container), STATUS, stateful_set.data)
     address = parts["address"].text
     host = host_of(address)
     if host not in _LOOPBACK and host != pod.address and host.split(".", maxsplit=1)[0] != name:
@@ -206,7 +206,7 @@ def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name
     parts: Mapping[str, Answer] = {}
     try:
         token_access = access(context, cluster)
-        parts = ask(context, pod, RAFT, access=token_access)
+        parts = ask_server(context, pod, RAFT, access=token_access)
         peers = parse_peers(document(parts["peers"]))
     except HastewardError as error:
         return Unread(f"{source}: {error.message}")
@@ -238,7 +238,7 @@ def _renew_if_due(
     seconds = str(lifetime.value.full)
 
     def renew() -> Lifetime:
-        answers = ask(context, pod, RENEW, seconds, access=token_access)
+        answers = ask_server(context, pod, RENEW, seconds, access=token_access)
         return parse_lifetime(answers["token"])
 
     return attempt("its renewal", renew)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward import Check, CheckStatus, ClusterRef, EngineContext, HastewardError, PodRef
 from hasteward_vault.analyse import analyse, raft_of
 from hasteward_vault.collect import collect
-from hasteward_vault.collect.scripts import ask
+from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import access
 from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry
 from hasteward_vault.facts.shell import CAPABILITIES, TEMPORARY
@@ -39,7 +39,7 @@ def _check_token(context: EngineContext, cluster: ClusterRef, pod: PodRef | None
         token = access(context, cluster)
         if pod is None:
             return Check("token", _NO_LEADER, CheckStatus.SKIPPED)
-        capabilities = ask(context, pod, CAPABILITIES, access=token)["snapshot"]
+        capabilities = ask_server(context, pod, CAPABILITIES, access=token)["snapshot"]
         return check_capabilities(str(token.source), capabilities)
     except HastewardError as error:
         return Check.failed("token", error)
@@ -50,7 +50,7 @@ def _check_temporary_folder(context: EngineContext, pod: PodRef | None) -> Check
     if pod is None:
         return Check("temporary", _NO_LEADER, CheckStatus.SKIPPED)
     try:
-        ask(context, pod, TEMPORARY)
+        ask_server(context, pod, TEMPORARY)
     except HastewardError as error:
         if error.retryable:
             return Check.failed("temporary", error)

@@ -21,7 +21,7 @@ def script(text: str, *arguments: str) -> list[str]:
     return ["env", "LC_ALL=C", "sh", "-c", text, "sh", *arguments]
 
 
-def ask(
+def ask_server(
     context: EngineContext, pod: PodRef, text: str, *arguments: str, access: Access | None = None
 ) -> Mapping[str, Answer]:
     """Run the script `text` in the pod, and return the parts of its output by name.

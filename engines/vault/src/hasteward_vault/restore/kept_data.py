@@ -16,7 +16,7 @@ from hasteward import (
     restores_on_lease,
 )
 from hasteward_vault.collect import collect
-from hasteward_vault.collect.scripts import ask
+from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.facts.shell import FORGET
 from hasteward_vault.resources import KEPT_PREFIX, pod_of
 
@@ -66,4 +66,4 @@ def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData,
 def delete_file(context: EngineContext, pod: PodRef, path: str) -> None:
     """Delete a kept snapshot."""
     context.check_lease()
-    ask(context, pod, FORGET, path)
+    ask_server(context, pod, FORGET, path)

@@ -22,7 +22,7 @@ from hasteward import (
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
 from hasteward_vault.collect import collect
-from hasteward_vault.collect.scripts import ask
+from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence, Raft, Status
 from hasteward_vault.facts.answers import LS_SIZE_COLUMN, parse_volume
@@ -186,7 +186,7 @@ def _live_data_size(context: EngineContext, pod: PodRef, folder: str) -> int | N
     The used space of the file system is no substitute: it may hold much else, as on a hostPath.
     """
     try:
-        listing = ask(context, pod, STORED, folder)["stored"].text
+        listing = ask_server(context, pod, STORED, folder)["stored"].text
         return int(listing.split()[LS_SIZE_COLUMN])
     except (HastewardError, ValueError, LookupError):
         return None
@@ -225,7 +225,7 @@ def _check_temporary(context: EngineContext, pod: PodRef, manifest: Manifest) ->
     The server unpacks the snapshot there before it installs it.
     """
     try:
-        volume = parse_volume(ask(context, pod, TEMPORARY)["disk"])
+        volume = parse_volume(ask_server(context, pod, TEMPORARY)["disk"])
     except (HastewardError, ValueError, KeyError) as error:
         raise Refused(
             f"the server on {pod.name} has no writable temporary folder to unpack the snapshot in ({error})",

@@ -24,7 +24,7 @@ from hasteward_sql.postgresql.restore.preflight.selection import needed_roles, u
 from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
-from hasteward_sql.postgresql.restore.server.survey import survey
+from hasteward_sql.postgresql.restore.server.survey import survey_server
 from hasteward_sql.postgresql.restore.table.row_replacement import RowReplacement, check_logged
 from hasteward_sql.postgresql.restore.table.run import no_database, plan_replacement, table_taken
 from hasteward_sql.revived_accounts import revival_note
@@ -55,7 +55,7 @@ def with_restore(
     """
     login = destination.login
     options = asked.restore
-    server = survey(context, login)
+    server = survey_server(context, login)
     databases = _selected_databases(server, asked.selection)
     unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
     notes: list[str] = []

@@ -77,13 +77,13 @@ from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unl
 from hasteward_sql.postgresql.restore.preflight.upgrade import for_newer_version
 from hasteward_sql.postgresql.restore.scripts import copies, timescale
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
-from hasteward_sql.postgresql.restore.scripts.server_settings import server_settings
+from hasteward_sql.postgresql.restore.scripts.server_settings import server_setting_statements
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers, drop_replaced
 from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
 from hasteward_sql.postgresql.restore.server.kept_writes import record_writes
 from hasteward_sql.postgresql.restore.server.lock import lock_server
-from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey
+from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey_server
 from hasteward_sql.postgresql.restore.server.swap import (
     SwapUnknown,
     session_database,
@@ -110,7 +110,7 @@ def restore(
     space. Each refuses or returns notes for the plan.
     """
     # The server is queried first, while the manifest is still being fetched.
-    server = survey(context, destination.login, loading=not options.table)
+    server = survey_server(context, destination.login, loading=not options.table)
     require_free(context, destination.login, server.holders)
     context = with_unique_job(context, server)
     if options.table:
@@ -196,7 +196,7 @@ def prepare(
     notes += check_capacity(items, server.wal_growth)
 
     grants, membership_notes = _memberships_to_grant(manifest, server, new_roles)
-    setting_statements, server_notes = server_settings(
+    setting_statements, server_notes = server_setting_statements(
         manifest.catalog, server, new_roles, whole=_restores_whole_server(manifest, options)
     )
     notes += _scope_notes(manifest, server, wanted, lookalikes, leftover.names)

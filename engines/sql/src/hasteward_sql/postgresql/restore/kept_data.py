@@ -20,7 +20,7 @@ from hasteward_sql.postgresql.restore.server.history import restores_of, swaps_o
 from hasteward_sql.postgresql.restore.server.incomplete_database import unmark
 from hasteward_sql.postgresql.restore.server.kept_writes import database_was_written, table_was_written
 from hasteward_sql.postgresql.restore.server.lock import LockedServer, lock_server
-from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey
+from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey_server
 from hasteward_sql.postgresql.restore.table.undo import LiveTable, added_tables
 
 _JOB = re.compile(r"\d{8}T\d{6}Z")
@@ -30,7 +30,8 @@ _Discard = Callable[[LockedServer], None]
 def list_kept(context: EngineContext, destination: Destination) -> tuple[KeptData, ...]:
     """Return the cluster's kept databases and tables that our login may remove. Changes nothing."""
     return tuple(
-        data for data, _ in _kept_with_actions(context, destination, survey(context, destination.login))
+        data
+        for data, _ in _kept_with_actions(context, destination, survey_server(context, destination.login))
     )
 
 
@@ -41,7 +42,7 @@ def in_use(context: EngineContext, destination: Destination, chosen: Sequence[Ke
     only copy. Cases that `discard` refuses even if forced, such as open sessions, are not reported.
     """
     login = destination.login
-    server = survey(context, login)
+    server = survey_server(context, login)
     tables = {str(table): table for table in added_tables(context, login, server).values()}
     reasons = {}
     for data in chosen:

@@ -41,7 +41,7 @@ from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.server.history import restores_of, swaps_of, with_unique_job
 from hasteward_sql.postgresql.restore.server.kept_writes import record_writes
 from hasteward_sql.postgresql.restore.server.lock import lock_server
-from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey
+from hasteward_sql.postgresql.restore.server.survey import find_leftovers, survey_server
 from hasteward_sql.postgresql.restore.server.swap import swap_all, swap_session, wait_for_standbys
 from hasteward_sql.postgresql.restore.table.row_replacement import undo_replacement
 from hasteward_sql.postgresql.restore.table.undo import added_tables, undo_table
@@ -55,7 +55,7 @@ def undo_restore(
     Depending on what that run did, this drops its leftovers, reverts a table, or swaps databases back.
     `notes_for` is the calling engine's check of the databases to swap; it refuses or returns notes.
     """
-    server = survey(context, destination.login)
+    server = survey_server(context, destination.login)
     require_free(context, destination.login, server.holders)
     check_commits(destination.texts, server)
     context = with_unique_job(context, server)

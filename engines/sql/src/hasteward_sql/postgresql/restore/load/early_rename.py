@@ -13,7 +13,7 @@ from hasteward import HastewardError, StepDone, Warned
 from hasteward_sql.postgresql.restore.model import DatabaseExchange, IncomingDatabase, PreparedRestore
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
-from hasteward_sql.postgresql.restore.server.survey import survey
+from hasteward_sql.postgresql.restore.server.survey import survey_server
 from hasteward_sql.postgresql.restore.server.swap import swap_all
 
 
@@ -71,7 +71,7 @@ def _bring_back(locked: LockedServer, target: PreparedRestore, exchanges: Iterab
     """
     context = locked.context
     returning = []
-    databases = survey(context, locked.destination.login).databases
+    databases = survey_server(context, locked.destination.login).databases
     for exchange in exchanges:
         former = exchange.outgoing
         if former and exchange.old_name in databases:

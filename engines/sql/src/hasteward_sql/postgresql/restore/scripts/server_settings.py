@@ -9,7 +9,7 @@ from hasteward_sql.postgresql.facts.server_settings import parameters_sql, setti
 from hasteward_sql.postgresql.restore.model import ServerSurvey
 
 
-def server_settings(
+def server_setting_statements(
     catalog: Mapping[str, Any], server: ServerSurvey, new_roles: Collection[str], *, whole: bool
 ) -> tuple[tuple[str, ...], list[str]]:
     """Return the statements that restore server-wide settings and parameter grants, and notes for the plan.

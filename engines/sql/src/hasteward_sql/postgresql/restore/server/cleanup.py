@@ -28,7 +28,7 @@ from hasteward_sql.postgresql.restore.scripts.databases import set_aside
 from hasteward_sql.postgresql.restore.server.kept_writes import database_was_written
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
-from hasteward_sql.postgresql.restore.server.survey import find_leftovers, load_roles, survey
+from hasteward_sql.postgresql.restore.server.survey import find_leftovers, load_roles, survey_server
 from hasteward_sql.postgresql.restore.server.swap import drop_database, run_as_superuser
 
 #: For each role, a digest of everything that a person could change, and of whether it is logged in.
@@ -134,7 +134,7 @@ def drop_load_roles(locked: LockedServer, databases: Iterable[LiveDatabase]) -> 
     runs = {database.loaded_by for database in databases if database.mark}
     if not runs or not locked.destination.login.superuser:
         return
-    server = survey(locked.context, locked.destination.login)
+    server = survey_server(locked.context, locked.destination.login)
     unused = load_roles(server)
     for database in server.databases.values():
         unused -= set(database.load_roles)
@@ -214,7 +214,7 @@ def drop_created(
 
     incomplete = []
     with dropping("what was loaded"):
-        server = survey(context, login)
+        server = survey_server(context, login)
         created = _names_created_by(context.run.id, target, server)
         incomplete = [
             database for name, database in server.databases.items() if name in created and database.incomplete

@@ -14,7 +14,7 @@ from hasteward_sql.postgresql.restore.gates import check_commits
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, ServerSurvey, SwapContext
 from hasteward_sql.postgresql.restore.scripts.databases import store_record
 from hasteward_sql.postgresql.restore.server.history import restores_of
-from hasteward_sql.postgresql.restore.server.survey import survey
+from hasteward_sql.postgresql.restore.server.survey import survey_server
 from hasteward_sql.postgresql.restore.server.swap import run_as_superuser, session_database
 
 
@@ -149,7 +149,7 @@ def lock_server(
     try:
         take(login.home)
         end_orphans(context, login.place)
-        server = survey(context, login)
+        server = survey_server(context, login)
         require_free(context, login, server.holders)
         check_commits(destination.texts, server)
         destination = destination.surveyed(server)

@@ -118,7 +118,7 @@ _SMALL_SORT_BYTES = 16 * 1024 * 1024
 _UNLISTED = frozenset({"role", "session_authorization", "seed"})
 
 
-def survey(context: EngineContext, login: Login, *, loading: bool = False) -> ServerSurvey:
+def survey_server(context: EngineContext, login: Login, *, loading: bool = False) -> ServerSurvey:
     """Read the server's databases, roles and settings in one query.
 
     Before `loading` databases, the machine's cores and memory are read too, to choose the number of sessions.

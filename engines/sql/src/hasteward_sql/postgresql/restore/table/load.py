@@ -26,7 +26,7 @@ from hasteward_sql.postgresql.restore.server.cleanup import drop_loading_table
 from hasteward_sql.postgresql.restore.server.history import restores_of
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role, log_in
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
-from hasteward_sql.postgresql.restore.server.survey import survey
+from hasteward_sql.postgresql.restore.server.survey import survey_server
 
 #: Lets the loading role work in the live database, without a privilege on any table. It may call functions
 #: that give it no further privileges. It may call another function only if the table names it, and if it is
@@ -188,7 +188,7 @@ class TableLoad:
         """After an error, return True if the table went live anyway. Otherwise remove what was loaded."""
         context = self.locked.context
         try:
-            server = survey(context, self.locked.destination.login)
+            server = survey_server(context, self.locked.destination.login)
             if any(entry.run == added.run and entry.live for entry in restores_of(server).entries):
                 return True
             if self.database not in server.databases or server.databases[self.database].oid != added.database:
