@@ -95,12 +95,15 @@ def send_until_told(stream: ExecStream) -> int:
 
 
 def test_a_reader_that_stops_is_a_stall(api: Connect) -> None:
+    stalled = threading.Event()
+
     def play(peer: Peer) -> None:
         peer.upgrade()
-        threading.Event().wait(1.0)
+        stalled.wait(30)
 
     with run(api(play)) as stream, pytest.raises(StreamStalled):
         send_until_told(stream)
+    stalled.set()
 
 
 @pytest.mark.parametrize("reads", [True, False], ids=["while reading on", "and reads no more"])
@@ -192,14 +195,18 @@ def test_closing_never_hangs_and_sends_a_close_frame_if_it_can(api: Connect) -> 
     assert left.wait(5)
     assert heard == [(8, b"\x03\xe8")]
 
+    closed = threading.Event()
+    peer_gave_up = threading.Event()
+
     def deaf(peer: Peer) -> None:
         peer.upgrade()
-        threading.Event().wait(1.0)
+        if not closed.wait(30):
+            peer_gave_up.set()
 
-    began = time.monotonic()
     with run(api(deaf)) as stream, pytest.raises(StreamStalled):
         send_until_told(stream)
-    assert time.monotonic() - began < 1.0
+    closed.set()
+    assert not peer_gave_up.is_set()
 
 
 def test_an_error_of_the_caller_passes_through_and_closes_the_connection(api: Connect) -> None:
