@@ -31,16 +31,19 @@ def test_every_row_leads_somewhere(package: str) -> None:
 
 @pytest.mark.no_cover
 @pytest.mark.parametrize("package", PACKAGES)
-def test_no_package_calls_a_function_that_is_named_like_an_old_module(package: str) -> None:
-    """Importing the old module would replace the function, because Python sets it on its package."""
+def test_no_package_imports_a_name_that_an_old_module_had(package: str) -> None:
+    """Importing the old module would replace that name, because Python sets a module on its package."""
     rows = vars(importlib.import_module(f"{package}.deprecated"))
 
     for old_module in rows.get("MOVED", {}) | rows.get("MERGED", {}):
         *folders, name = old_module.split(".")
-        init = PACKAGES[package].joinpath(*folders, "__init__.py")
-        if init.exists():
-            calls = [node for node in ast.walk(ast.parse(init.read_text())) if isinstance(node, ast.Call)]
-            assert name not in {ast.unparse(call.func) for call in calls}, old_module
+        folder = PACKAGES[package].joinpath(*folders)
+        if (folder / name).is_dir() or not (folder / "__init__.py").exists():
+            continue
+        for node in ast.parse((folder / "__init__.py").read_text()).body:
+            if isinstance(node, ast.ImportFrom) and name in {alias.name for alias in node.names}:
+                imported = resolve_name(f"{node.module}:{name}")
+                assert imported is importlib.import_module(f"{package}.{old_module}"), old_module
 
 
 @pytest.mark.parametrize(
