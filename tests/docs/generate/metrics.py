@@ -10,7 +10,7 @@ from hasteward.scheduling.metrics import STATUSES
 
 #: section titles by the first word of a metric's name
 ABOUT = {
-    "needs": "The verdict",
+    "needs": "What needs attention",
     "promise": "Promises",
     "backup": "Backups",
     "verify": "Test restores",
