@@ -295,8 +295,6 @@ class Kubelet:
                 self._report_waiting(pod, "CreateContainerConfigError", str(error), "Failed")
                 await asyncio.sleep(_RETRY_SECONDS)
         else:
-            self._network.remove(meta["name"])
-            worker.clean()
             return
         worker.set_hosts(self._hosts)
         self._workers[key] = worker
