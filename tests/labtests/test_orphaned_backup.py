@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from unittest.mock import Mock
 
 from hasteward_lab.api.store import Store
 from hasteward_lab.postgres.operator.backups import Backups
@@ -11,7 +10,7 @@ from hasteward_lab.postgres.operator.desk import Desk
 
 
 def test_a_backup_without_a_cluster_lets_other_tasks_run() -> None:
-    backups = Backups(Desk(Store(), "db", "pg"), Mock(), Mock(), scale=1)
+    backups = Backups(Desk(Store(), "db", "pg"), loop=None, kubelet=None, scale=1)
 
     async def process() -> None:
         task = asyncio.create_task(backups._process({}))

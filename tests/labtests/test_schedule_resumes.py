@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from unittest.mock import Mock
 
 from hasteward_lab.api.resources import BACKUPS, SCHEDULED_BACKUPS
 from hasteward_lab.api.store import Store
@@ -14,7 +13,7 @@ from hasteward_lab.postgres.operator.schedule import Scheduler
 
 def test_a_due_backup_is_created_when_the_operator_returns() -> None:
     store = Store()
-    operator = Loop(store, "db", Mock(), scale=1)
+    operator = Loop(store, "db", reconcile_pass=None, scale=1)
     spec = {"cluster": {"name": "pg"}, "schedule": "0 0 * * * *", "immediate": True}
     store.create(SCHEDULED_BACKUPS, {"metadata": {"namespace": "db", "name": "hourly"}, "spec": spec})
 
