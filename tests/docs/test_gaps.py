@@ -15,7 +15,7 @@ SOURCES = {
     if not {"testing", "operator", "scheduling"} & {*path.relative_to(ROOT).parts}
 }
 #: all warnings of these modules count; of the others, gaps and those with one of the prefixes
-OF_BACKUPS = re.compile(r"/(dump|gaps|native|capture|backup|mysql/(attempts|sections|selection))(/|\.py)")
+OF_BACKUPS = re.compile(r"/(dump|gaps|native|capture|backup)(/|\.py)")
 PREFIXES = ("dump.", "backup.")
 CALLS = {"gap": "Gaps", "warned": "Ordinary warnings", "warn": "Ordinary warnings"}
 CODE = r"[a-z]+\.[a-z_]+"
