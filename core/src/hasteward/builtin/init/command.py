@@ -27,6 +27,11 @@ IF_MISSING = per_run(
 
 
 def _work(inputs: Inputs) -> Work:
+    """Return the request for `init`, with the function that prints its result.
+
+    If the operator has recorded the repository's id (`expected_ids`), a new repository would be refused.
+    `ReplaceRepository` therefore also makes the BackupRepository accept the new id.
+    """
     from hasteward.builtin.init.replacement import ReplaceRepository
     from hasteward.builtin.init.request import InitRequest
     from hasteward.builtin.init.text import init

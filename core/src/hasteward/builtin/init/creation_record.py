@@ -40,11 +40,11 @@ class CreationRecord:
         self._access = request.access
         self._api = run.kubernetes(request.access)
         name = request.name.removeprefix(KUBERNETES_PREFIX)
-        self._declared = self._api.get(REPOSITORIES, "", name)
-        restic = self._declared["spec"]["restic"]
+        self._backup_repository = self._api.get(REPOSITORIES, "", name)
+        restic = self._backup_repository["spec"]["restic"]
         self._namespace = restic["passwordSecretRef"]["namespace"]
         self._name = f"hasteward-repository-{name}"
-        self._key = hashlib.sha256(restic["repository"].encode()).hexdigest()
+        self._location_key = hashlib.sha256(restic["repository"].encode()).hexdigest()
 
     def has_existed(self) -> bool:
         """Return whether a repository has ever existed at this location."""
@@ -53,8 +53,8 @@ class CreationRecord:
         except (ApiNotFound, ApiForbidden):
             # The repository or the account's role predates these records, or the namespace was deleted
             # with the volume. The BackupRepository's status shows whether it was ever opened.
-            return "snapshotCount" in (self._declared.get("status") or {})
-        return self._key in (record.get("data") or {})
+            return "snapshotCount" in (self._backup_repository.get("status") or {})
+        return self._location_key in (record.get("data") or {})
 
     def write(self) -> None:
         """Record that the repository exists. Without the privilege to write the ConfigMap, only warn."""
@@ -66,8 +66,8 @@ class CreationRecord:
             self._run.warn("repository.unrecorded", f"the repository is not recorded: {error.message}")
 
     def _add(self) -> None:
-        """Add this location to the ConfigMap, and create the ConfigMap if it is missing."""
-        entry = {self._key: "created"}
+        """Add this location's key to the ConfigMap, and create the ConfigMap if it is missing."""
+        entry = {self._location_key: "created"}
         try:
             record = self._api.get(CONFIG_MAPS, self._namespace, self._name)
         except ApiNotFound:
@@ -75,7 +75,7 @@ class CreationRecord:
             self._api.create(CONFIG_MAPS, self._namespace, record | {"data": entry})
             return
         data = record.get("data") or {}
-        if self._key not in data:
+        if self._location_key not in data:
             self._api.replace(CONFIG_MAPS, self._namespace, self._name, record | {"data": data | entry})
 
     @contextmanager
@@ -87,7 +87,7 @@ class CreationRecord:
         """
         context = self._run.reading(self._access, {})
         # Leases are named after clusters, so a made-up cluster stands for this location
-        subject = ClusterRef("init", self._namespace, self._key[:12])
+        subject = ClusterRef("init", self._namespace, self._location_key[:12])
         deadline = context.clock.monotonic() + 2 * lease.DURATION_SECONDS
         with ExitStack() as stack:
             while True:
@@ -96,7 +96,7 @@ class CreationRecord:
                     break
                 except ApiForbidden:  # `init` needs only the Secret; the chart's account may take Leases
                     break
-                except Refused:
+                except Refused:  # another run holds the Lease
                     if context.clock.monotonic() > deadline:
                         raise
                     context.clock.sleep(1)

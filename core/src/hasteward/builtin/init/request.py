@@ -60,28 +60,37 @@ class InitRequest:
     if_missing: bool = False
 
     def perform(self, run: Execution) -> InitData:
-        """Create the repository, or accept the existing one. No other request creates a repository."""
+        """Create the repository, or accept the existing one. No other request creates a repository.
+
+        Without `force`, raise Refused if a repository was here and is gone: an empty repository in its place
+        would hide that the backups are lost.
+        """
         like = run.repository(self.like, beside=self.repository) if self.like else None
         if like is not None:
-            like.open()
+            like.open()  # its chunker parameters are copied, so fail early if it cannot be read
         repository = run.repository(self.repository)
         if not self.force:
-            self._require_not_lost(run, repository)
+            self._refuse_if_deleted_but_recoverable(run, repository)
             if self.if_missing and self.repository.name.startswith(KUBERNETES_PREFIX):
-                return self._create_once(run, repository, like)
-        return self._create(run, repository, like)
+                # A deployment's Job runs this for a BackupRepository at every sync. A new pod does not
+                # remember earlier repositories as a machine does, so a ConfigMap has to.
+                return self._create_with_kubernetes_record(run, repository, like)
+        return self._create_or_accept(run, repository, like)
 
-    def _create_once(self, run: Execution, repository: Repository, like: Repository | None) -> InitData:
-        """Create the repository of a BackupRepository, or raise Refused if it has existed and is gone.
+    def _create_with_kubernetes_record(
+        self, run: Execution, repository: Repository, like: Repository | None
+    ) -> InitData:
+        """Create or accept the repository of a BackupRepository, and record in a ConfigMap that it exists.
 
-        A deployment repeats `init` at every sync, and must not hide lost backups behind an empty repository.
+        Raise Refused if it is on record but gone. A deployment repeats `init` at every sync, and must not
+        hide lost backups behind an empty repository. A Lease keeps two Jobs from creating it at once.
         """
         record = CreationRecord(run, self.repository)
-        will_create = not run.dry_run and not self._would_accept(repository)
+        will_create = not run.dry_run and not self._can_accept_existing(repository)
         lock = record.locked() if will_create else nullcontext()
         with lock:
             # Look again: another Job may have created the repository while this run waited for the lock.
-            if not self._would_accept(repository) and record.has_existed():
+            if not self._can_accept_existing(repository) and record.has_existed():
                 force_command = command_for(
                     self.repository.location, self.repository.words, "init", "--force"
                 )
@@ -92,13 +101,13 @@ class InitRequest:
                     f" {force_command}",
                     code="repository.gone",
                 )
-            data = self._create(run, repository, like)
+            data = self._create_or_accept(run, repository, like)
             # Record it last. Otherwise a killed run would leave a record without a repository.
             if not run.dry_run:
                 record.write()
             return data
 
-    def _create(self, run: Execution, repository: Repository, like: Repository | None) -> InitData:
+    def _create_or_accept(self, run: Execution, repository: Repository, like: Repository | None) -> InitData:
         """Create the repository. With `force` or `if_missing`, accept an existing repository instead.
 
         `like` is the repository whose chunker parameters are copied, if any.
@@ -106,14 +115,14 @@ class InitRequest:
         location = self.repository.location
         plan = _creation_plan(self.like.location if self.like else "")
         if run.dry_run:
-            accepted = self._would_accept(repository)
+            accepted = self._can_accept_existing(repository)
             plan = _ACCEPT_PLAN if accepted else plan
             run.approve(plan)
             return InitData("", location, dry_run=True, plan=plan_data(plan), accepted=accepted)
         if self.force:
             # this machine remembers the id of the repository that was here, and would refuse another
             run.world.forget(location)
-        if self.if_missing and self._would_accept(repository):
+        if self.if_missing and self._can_accept_existing(repository):
             info = repository.open()
             return InitData(
                 info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT_PLAN), accepted=True
@@ -134,16 +143,17 @@ class InitRequest:
             )
         return InitData(info.id, info.location, dry_run=False, plan=plan_data(plan), accepted=False)
 
-    def _require_not_lost(self, run: Execution, repository: Repository) -> None:
-        """Raise Refused if the bucket holds a deleted repository that can still be recovered.
+    def _refuse_if_deleted_but_recoverable(self, run: Execution, repository: Repository) -> None:
+        """Raise Refused if the repository was deleted, but can be recovered from the bucket's old versions.
 
         A new repository would be written over it. The check works even if this machine never used it.
         """
         try:
+            # Called only for its error: it raises if the plugin that inspects a bucket is unavailable.
             store_protections(run, self.repository, "looking for a deleted repository in the bucket")
         except (HastewardError, ModuleNotFoundError):
             # It is unknown whether a repository was deleted. That matters only if none exists now.
-            if not self._would_accept(repository):
+            if not self._can_accept_existing(repository):
                 raise
         # `way_back` returns how to recover a deleted repository, or "" if there is none to recover
         recovery_hint = getattr(repository, "way_back", None)
@@ -159,7 +169,7 @@ class InitRequest:
                 code="repository.gone",
             ) from error
 
-    def _would_accept(self, repository: Repository) -> bool:
+    def _can_accept_existing(self, repository: Repository) -> bool:
         """Return whether a repository exists already and can be accepted.
 
         Raises InvalidInput if it exists and neither `force` nor `if_missing` is set.

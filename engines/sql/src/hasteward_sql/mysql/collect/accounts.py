@@ -74,9 +74,10 @@ def open_journal(context: EngineContext, server: Server, names: Collection[str])
 
 
 def create_accounts(context: EngineContext, server: Server, creates: Mapping[str, str]) -> dict[str, str]:
-    """Create accounts from their CREATE statements, and return the default roles of each created account.
+    """Create the accounts in `creates`, which maps each name to its CREATE statement.
 
-    The default roles can be set only after the grants. An account that the server refuses causes a warning.
+    Return the created accounts, each with its default roles. These are cut from the statement, because they
+    can be set only after the grants. An account that the server refuses is left out with a warning.
     """
     statements: dict[str, str] = {}
     default_roles: dict[str, str] = {}
@@ -123,9 +124,11 @@ def _fingerprint(account: Account) -> str:
 
 
 def untouched_accounts(context: EngineContext, server: Server, marks: Mapping[str, bytes]) -> list[str]:
-    """Return the accounts in a journal's `marks` that are still as a restore created them, without grants.
+    """Return the accounts that an interrupted restore has created and that nobody has changed since.
 
-    Only these may be dropped: somebody has taken over an account with a new privilege or password.
+    Only these may be dropped: an account with a privilege or a new password is in use. `marks` are the rows
+    of that restore's journal. A fingerprint reveals a new password; if none was recorded, the privileges
+    alone decide.
     """
     fingerprints = json.loads(marks.get(_FINGERPRINTS, b"{}"))
     names = []
@@ -268,5 +271,8 @@ def compare_accounts(
 
 
 def pending_accounts(marks: Mapping[str, bytes]) -> list[str]:
-    """Return the accounts that a journal's `marks` list: an unfinished run still owes them their grants."""
+    """Return the accounts that an unfinished restore was creating, and that may still lack their grants.
+
+    `marks` are the rows of the journal in which the restore has listed them.
+    """
     return [str(name) for name in json.loads(marks.get(PART, b"[]"))]

@@ -50,8 +50,10 @@ def omits_replicated(context: EngineContext, server: Server) -> bool:
     Its binary log then lacks the writes of other servers, so a point-in-time recovery cannot use it.
     """
     word = "replica" if server.release >= (8, 0, 26) else "slave"
-    forwards, *channels = server.lines(context, f"SELECT @@log_{word}_updates; SHOW {word} STATUS")
-    return forwards == "0" and bool(channels)
+    logs_replicated_writes, *replication_channels = server.lines(
+        context, f"SELECT @@log_{word}_updates; SHOW {word} STATUS"
+    )
+    return logs_replicated_writes == "0" and bool(replication_channels)
 
 
 def position_obstacle(context: EngineContext, server: Server) -> str:
@@ -63,6 +65,7 @@ def position_obstacle(context: EngineContext, server: Server) -> str:
         return "that needs MySQL 8.0 or newer"
     if not server.privileges.has_any(["REPLICATION CLIENT", "SUPER"]):
         return f"{server.user} may not see it: {grant_sql(server, ['REPLICATION CLIENT'])}"
+    # The user's connection limit; 0 means none.
     if 0 < int(server.found.get(CONNECTIONS, "0")) < _CONNECTIONS_NEEDED:
         return f"{server.user} needs a {CONNECTIONS} of at least {_CONNECTIONS_NEEDED} to find it"
     if omits_replicated(context, server):

@@ -48,8 +48,8 @@ def read_load_capacity(context: EngineContext, server: Server) -> LoadCapacity:
     if int(user_limit) > 0:
         free_connections = min(free_connections, int(user_limit) - int(user_sessions))
 
-    # Over TCP, the server may be on another machine than the client. So the client's machine only counts
-    # if the connection uses the socket, or uses loopback inside a container.
+    # Cores, memory and disk can be measured only where the client runs. That is known to be the server's
+    # machine if the connection uses the socket, or loopback inside a container. `Machine()` means unknown.
     uses_socket = client_host == "localhost"
     uses_loopback = client_host.rpartition(":")[0] in _LOOPBACK and not server.address.remote
     machine = Machine()

@@ -262,7 +262,11 @@ class _Schemas(dict[str, Schema]):
 
 
 def _parse_schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
-    """Build the non-system schemas from the rows of `_catalog_sql`. An empty `only` means all schemas."""
+    """Build the non-system schemas from the rows of `_catalog_sql`. An empty `only` means all schemas.
+
+    A row's first column says whether it describes a schema, a table or a stored program. The schemas come
+    first, so an object whose schema is not known by then is skipped.
+    """
     fields: dict[str, dict[str, Any]] = {}
     for row_kind, schema, *row in rows:
         name = str(schema)
@@ -359,6 +363,7 @@ def read_account_names(context: EngineContext, server: Server) -> list[tuple[str
     """
     if not server.sees_accounts:
         return []
+    # MySQL stores a role like a user, with a host.
     is_role = "is_role" if server.flavour is Flavour.MARIADB else "'N'"
     sql = (
         f"SELECT {as_hex('User')}, {as_hex('Host')}, {as_hex(is_role)} FROM mysql.user ORDER BY 3 DESC, 1, 2"
@@ -435,7 +440,11 @@ def read_rows(context: EngineContext, server: Server, schema: str, table: str) -
 def read_all_marks(
     context: EngineContext, server: Server, schemas: Mapping[str, Schema]
 ) -> dict[str, dict[str, bytes]]:
-    """Return the marker rows of every schema that a restore has created or is loading."""
+    """Return, by schema, the rows of the marker tables, in which restores store their progress.
+
+    This covers the schemas that a restore has created for its own use, and user schemas that it is still
+    loading. `RECORD` holds the history of runs instead. A schema without a marker table gets {}.
+    """
     names = [name for name, schema in schemas.items() if name != RECORD and (is_ours(name) or schema.loading)]
     return {
         name: read_rows(context, server, name, MARKER_TABLE) if MARKER_TABLE in schemas[name].tables else {}

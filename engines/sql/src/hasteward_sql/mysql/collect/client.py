@@ -243,6 +243,7 @@ class Server:
         `password_file` is the path at which the program can read `feed`, the option file with the password. A
         client accepts that path only as its first option.
         """
+        # If our file includes the client's own option files, the client must not read them again after it.
         option = "--defaults-file" if self.option_files else "--defaults-extra-file"
         first = [f"{option}={password_file}"] if self.password else []
         return [program, *first, *self.connection(), "--default-character-set=utf8mb4", _PACKET, *options]
@@ -269,7 +270,8 @@ class Server:
     def _tls_options(self) -> list[str]:
         """Return the client options for TLS, which differ between MariaDB and MySQL.
 
-        At the first query the client is not known yet, so it gets both sets, marked as --loose.
+        The dump program's help shows which product is installed. The first query has no help text yet, so it
+        passes both sets with the prefix ``loose-``, which makes a client ignore an unknown option.
         """
         address = self.address
         files = {"ca": address.ca, "cert": address.cert, "key": address.key or address.cert}
@@ -286,10 +288,11 @@ class Server:
         return file_options + [f"--{setting}" for setting in settings]
 
     def asking(self, purpose: SessionPurpose = SessionPurpose.ASKING) -> list[str]:
-        """Return the client options that override option files and set up the session for `purpose`.
+        """Return the client options that give a session predictable settings for `purpose`.
 
-        `found` has the session's default variables. Before the first query it is empty, and only the row
-        limit is lifted. `timestamp` sets the session's clock.
+        They cancel what option files may have set, such as --force, and run a SET when the session starts.
+        That SET depends on the server's defaults (`found`); until these are known, it only lifts the limit on
+        rows. A `timestamp` is the time that the session takes for the present.
         """
         init_command = (
             set_statement(self.found, purpose, galera=self.galera) if self.found else FIRST_STATEMENT
@@ -313,21 +316,23 @@ class Server:
         They pass a SET statement: by --init-command, or, to a MariaDB program without that option, in a
         connection string for --host. Raise Refused if a SET is needed and cannot be passed.
         """
-        has_option = b"init-command" in self.dumper_help
-        by_host = self._takes_connection_string()
-        begin = set_statement(self.found, SessionPurpose.DUMPING, timeouts=has_option or by_host)
-        if not begin:
+        has_init_command = b"init-command" in self.dumper_help
+        takes_connection_string = self._takes_connection_string()
+        set_sql = set_statement(
+            self.found, SessionPurpose.DUMPING, timeouts=has_init_command or takes_connection_string
+        )
+        if not set_sql:
             return []
-        if has_option:
-            return [f"--init-command={begin}"]
-        if by_host or self.flavour is Flavour.MARIADB:
+        if has_init_command:
+            return [f"--init-command={set_sql}"]
+        if takes_connection_string or self.flavour is Flavour.MARIADB:
             if host := self._host():
-                return [f"--host=host={host};init-command={{{begin}}}"]
+                return [f"--host=host={host};init-command={{{set_sql}}}"]
             # without a host it uses the socket
-            return [f"--host=init-command={{{begin}}}"]
+            return [f"--host=init-command={{{set_sql}}}"]
         raise Refused(
             f"the server gives every session settings that change a dump, and {self.dumper} cannot change"
-            f" them: {begin}",
+            f" them: {set_sql}",
             hint="set them with SET GLOBAL while the backup runs, or install a newer mysqldump",
             code="dump.settings",
         )
@@ -464,9 +469,10 @@ def _heartbeat_interval(context: EngineContext) -> str:
 
 
 def plain_each(context: EngineContext, servers: Sequence[Server], sql: str) -> list[str]:
-    """Run `Server.plain` on many servers in parallel; the first error is raised.
+    """Run `sql` on all `servers` in parallel, and return the output of each. The first error is raised.
 
-    A statement may run silently for any time, as long as its server still answers other connections.
+    A heartbeat keeps a long, silent statement from counting as stalled, as long as its server still answers
+    other connections.
     """
     questions = []
     for server in servers:
@@ -529,7 +535,7 @@ def connect(
     blank, answer = _find_programs(context, blank, _facts_sql(requires_tls=requires_tls))
     programs, _, output = answer.stdout.partition(b"\n")
     client, _, dumper = programs.decode().partition(" ")
-    if "-" in {client, dumper}:
+    if "-" in {client, dumper}:  # the script prints "-" for a program that it has not found
         raise DependencyError(
             f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
             hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",

@@ -144,8 +144,8 @@ def add_keys(
 def _restore_index_name(context: EngineContext, server: Server, key: ForeignKeyDefinition) -> None:
     """Give the index of a re-added foreign key its former name.
 
-    The server names an index that it creates for a key after that key. The former name is the only one of
-    `key.indexes`, the table's indexes before the drop, that is missing now.
+    Adding a key can make the server name the key's index after the key. `key.indexes` are the table's index
+    names from before. If exactly one of them is missing now, that is the former name.
     """
     if not key.indexes or key.name in key.indexes:
         return
@@ -164,7 +164,8 @@ def redirect_keys(chunks: Chunks, targets: Collection[str]) -> Iterator[bytes]:
     """
 
     def redirected(clause: bytes) -> bytes:
-        key = FOREIGN_KEY.match(clause)
+        """Return a clause of CREATE TABLE, with `_NOWHERE` as the schema if it is a key into `targets`."""
+        key = FOREIGN_KEY.match(clause)  # group 1 is the referenced schema, if the key names one
         if key is None or unquoted(key[1] or b"") not in targets:
             return clause
         return clause[: key.start(1)] + identifier(_NOWHERE).encode() + clause[key.end(1) :]

@@ -58,17 +58,18 @@ class Survey:
         return self.share.concerns(self.restores.subjects.get(run))
 
     def of_other_clusters(self, restored: Iterable[str] = ()) -> set[str]:
-        """Return the schemas that runs of other clusters have marked, which a clean-up must leave alone.
+        """Return the schemas that a clean-up must leave alone, because another cluster's run has left them.
 
-        A run that worked on a schema that is being `restored` now is not spared, because its half-done swap
-        would block the restore.
+        Several configured clusters can share a server. `restored` are the schemas that are being restored
+        now. A run that worked on any of them is cleaned up whoever owns it, because its half-done swap would
+        block the restore.
         """
-        needed = set(restored)
-        runs = set()
+        being_restored = set(restored)
+        spared_runs = set()
         for run, subject in self.restores.subjects.items():
-            if not self.concerns(run) and needed.isdisjoint(subject.databases):
-                runs.add(run)
-        return {name for name, marks in self.marks.items() if mark_text(marks, "run") in runs}
+            if not self.concerns(run) and being_restored.isdisjoint(subject.databases):
+                spared_runs.add(run)
+        return {name for name, marks in self.marks.items() if mark_text(marks, "run") in spared_runs}
 
 
 def read_survey(context: EngineContext, server: Server) -> Survey:
@@ -86,6 +87,7 @@ def read_survey(context: EngineContext, server: Server) -> Survey:
     # The run and live schema of each restore that a finished undo has reverted.
     undone = {(entry.of, entry.live) for entry in kept if not entry.half}
     kept = [entry for entry in kept if not is_obsolete(marks[entry.name], schemas)]
+    # A restore into a missing or empty schema has kept nothing, but can be undone too.
     for entry in _filled_schemas(marks, record):
         if entry.live in schemas and (entry.run, entry.live) not in undone:
             kept.append(entry)
@@ -107,7 +109,7 @@ def _filled_schemas(
     """
     by_schema = {entry.live: entry for entry in incomplete_schemas(marks)}
     for entry in _parse_filled(record):
-        # The schema may have been emptied since, and another run may have begun to load it.
+        # The record's entry is outdated if the schema was emptied since, and another run is loading it.
         loading_run = mark_text(marks.get(entry.live, {}), "run")
         if loading_run in {"", entry.run}:
             by_schema[entry.live] = entry
@@ -117,9 +119,10 @@ def _filled_schemas(
 def _subjects_from_marks(
     marks: Mapping[str, Mapping[str, bytes]], kept: Sequence[KeptSchema]
 ) -> dict[str, RunSubject]:
-    """Infer from the marker tables which schemas each run worked on. Older releases did not record that.
+    """Return the live schemas that each run has worked on, as far as the marker tables show them.
 
-    Where clusters share a server, this tells whose run it was.
+    Where clusters share a server, these schemas tell which cluster a run belongs to. Older releases did not
+    write them into the record of runs. `marks` has the marker rows by schema, and `kept` what can be undone.
     """
     schemas: dict[str, set[str]] = {}
     for rows in marks.values():
@@ -127,8 +130,9 @@ def _subjects_from_marks(
             schemas.setdefault(mark_text(rows, "run"), set()).add(mark_text(rows, "live"))
     for entry in kept:
         if entry.run in schemas:
+            # `beside` are all schemas that the same run has replaced.
             schemas[entry.run].update([entry.live, *entry.beside])
-        # An undo also names a schema of the run that it has reverted.
+        # For an undo, `of` is the reverted restore, which must have worked on the same schema.
         if entry.of:
             schemas.setdefault(entry.of, set()).add(entry.live)
     return {run: RunSubject(tuple(sorted(names))) for run, names in schemas.items()}
@@ -228,14 +232,14 @@ class Recorder:
         self._store(self._restores.swapped(run.id, run.job, undo=undo), [*self._filled, *new])
 
     def undone(self, run: str) -> None:
-        """Remove the schemas that `run` has filled from the record, after an undo has set them aside.
+        """Record that an undo has set aside the once missing or empty schemas that `run` had filled.
 
-        Unrelated schemas may take their names from now on.
+        Their entries are removed, because unrelated schemas may take these names from now on.
         """
         rest = [entry for entry in self._filled if entry.run != run]
         if rest != self._filled:
             self._filled = rest
-            self.swapped(undo=True)
+            self.swapped(undo=True)  # writes the record with the shorter list
 
     @contextlib.contextmanager
     def attempt(self) -> Iterator[None]:
@@ -255,14 +259,16 @@ class Recorder:
         """Return whether this run has left a kept or incomplete schema, and so has changed live data."""
         survey = read_survey(self._context, self._server)
         run = self._context.run.id
-        # A filled schema has no kept schema (`name`), and counts only while it has its own marker table.
+        # `name` is the schema with the replaced data. It is "" if the run has filled an empty schema; then
+        # the `live` schema counts, as long as a marker table shows it to be incomplete.
         return any(entry.run == run and (entry.name or entry.live) in survey.marks for entry in survey.kept)
 
     def _store(self, restores: Restores, filled_schemas: Sequence[KeptSchema]) -> None:
-        """Write the record as a new table, and drop its older versions.
+        """Write the record of runs: the history `restores`, and the empty schemas that they have filled.
 
-        The table gets its name only when it is complete. Nothing is written in a scratch server, or if the
-        user lacks the privileges.
+        Each version is a new table, which is filled under the marker table's name and renamed when it is
+        complete. The older versions are then dropped. Nothing is written in a scratch server, or if the user
+        lacks the privileges.
         """
         if self._server.scratch or not may_record(self._server):
             return

@@ -26,7 +26,11 @@ def read_identity(context: EngineContext, server: Server) -> Identity:
 
 
 def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
-    """Return MySQL's server UUID, or the UUID in MariaDB's Aria control file; {} if that cannot be read."""
+    """Return the UUID that tells this server from others, keyed by its kind; {} if it cannot be read.
+
+    MySQL has ``server_uuid``. MariaDB has none, so the UUID is read from the Aria control file in its data
+    directory, which works only on the server's own machine.
+    """
     if server.flavour is Flavour.MYSQL:
         return {SERVER: str(server.rows(context, f"SELECT {as_hex('@@server_uuid')}")[0][0])}
     if server.address and not server.address.socket:

@@ -100,7 +100,10 @@ def _holder_sql(locks: list[str]) -> str:
 
 
 def _run_lock(run: str) -> str:
-    """Return the quoted name of an extra lock that `run` holds, so that a blocked run can name it."""
+    """Return the quoted name of a lock that only identifies `run`.
+
+    A run holds it beside the real lock, so that a blocked run can say which run is in its way.
+    """
     return quoted(f"hasteward run {run}")
 
 
@@ -118,6 +121,7 @@ def _acquire(context: EngineContext, server: Server, session: Coprocess, *, read
         _require_no_writer(context, server, session.ask(_holder_sql(_WRITER)))
     if reading and has_lock:
         return
+    # A writer must not start during a backup. A run that has got no lock is refused in any case.
     reader = session.ask(_holder_sql(_READERS))
     if reader != _NOBODY or not has_lock:
         raise _lock_held_error(server, "a backup" if has_lock else "another run", reader)

@@ -105,6 +105,7 @@ class KeptSchema:
     name: str
     live: str
     run: str
+    #: The run's start time.
     job: str
     #: Whether the run was an undo.
     undo: bool
@@ -123,29 +124,35 @@ class KeptSchema:
 
 
 def filled_schema(live: str, run: str, job: str, *, made: bool, beside: Iterable[str] = ()) -> KeptSchema:
-    """Return the undo entry for a schema that was missing (`made`) or empty before `run` filled it.
+    """Return the undo entry for the schema `live`, which was missing (`made`) or empty until `run` filled it.
 
-    Nothing was replaced, so the entry names no kept schema.
+    Nothing was replaced, so the entry names no kept schema. `job` is the run's start time, and `beside` are
+    all schemas that the run has replaced.
     """
     return KeptSchema("", live, run, job, undo=False, half=False, made=made, beside=tuple(beside))
 
 
 def is_marked_complete(marks: Mapping[str, bytes]) -> bool:
-    """Return whether a schema that was loaded in place is complete, although it still has a marker table."""
+    """Return whether these marker rows say that a restore has finished filling their schema.
+
+    A restore marks all its schemas as complete at once, and then drops their marker tables. A crash in
+    between leaves a complete schema that still has its marker table.
+    """
     return marks.get("stage") == Stage.WHOLE.value.encode()
 
 
 def incomplete_schemas(marks: Mapping[str, Mapping[str, bytes]]) -> list[KeptSchema]:
-    """Return an entry for each user schema that a restore has begun to fill but has not completed.
+    """Return an undo entry for each user schema that a restore has begun to fill but has not completed.
 
-    The marker row ``job`` is the time of the run, which earlier releases did not store. Its substitute, "an
-    unknown time", sorts after every real time, so the run counts as the latest. That is right, because a
-    later run of such a release would have dropped the schema.
+    A missing or empty schema has a marker table while a restore fills it. `marks` has these tables' rows by
+    schema: ``run`` is the restore's ID, ``job`` its start time, and ``made`` whether it created the schema.
     """
     return [
         filled_schema(
             name,
             mark_text(rows, "run") or "(not known)",
+            # Older releases stored no start time. They dropped an incomplete schema at their next run, so
+            # this run was their last. The substitute keeps that order: letters sort after a time's digits.
             mark_text(rows, "job") or "an unknown time",
             made=rows.get("made") == b"1",
         )
@@ -170,23 +177,29 @@ def kept_name(job: str, name: str, taken: Collection[str], *, lower_case: bool) 
 
 
 def kept_and_loading(marks: Mapping[str, Mapping[str, bytes]]) -> tuple[list[KeptSchema], dict[str, str]]:
-    """Return the kept schemas, and the run of each schema that is loaded under a temporary name.
+    """Sort hasteward's schemas into those that keep replaced data, and those that a restore is loading.
 
-    `marks` has the marker rows of all schemas. What a failed restore has set aside cannot be undone, so it is
-    only listed while its swap is half done.
+    `marks` has the marker rows by schema. Return an undo entry for each kept schema, and the run's ID for
+    each loading schema.
     """
     kept = [
         _parse_kept(name, rows)
         for name, rows in marks.items()
         if name.startswith(OLD_PREFIX) and has_swap_begun(rows)
     ]
+    # A FAILED schema holds what a failed restore had loaded, which no undo brings back. It matters only
+    # while the swap that sets it aside is half done.
     kept = [entry for entry in kept if entry.half or FAILED not in marks[entry.name]]
     loading = {name: mark_text(rows, "run") for name, rows in marks.items() if name.startswith(NEW_PREFIX)}
     return kept, loading
 
 
 def _parse_kept(name: str, rows: Mapping[str, bytes]) -> KeptSchema:
-    """Parse the marker rows of the kept schema `name`."""
+    """Return the undo entry for the schema `name`, which keeps replaced data, from its marker `rows`.
+
+    The run is `half` done if it has not finished swapping schemas, moving a table, or replacing a table's
+    rows.
+    """
     return KeptSchema(
         name=name,
         live=mark_text(rows, "live"),
@@ -214,11 +227,11 @@ def interrupted_run(kept: Sequence[KeptSchema], loading: Mapping[str, str]) -> s
 
 
 def interrupted_runs(kept: Sequence[KeptSchema], loading: Mapping[str, str]) -> list[str]:
-    """Return the restores that are half done or half undone, the most urgent first.
+    """Return the IDs of the restores that are half done or half undone, the most urgent first.
 
-    Runs that died during a swap come first, then runs that died between two swaps. Between two swaps, a
-    restore has a kept schema while another schema is still `loading`, or has already been reverted by an
-    undo.
+    `kept` describes the replaced schemas, and `loading` maps each schema that awaits its swap to its run.
+    Runs that died during a swap come first. Then come runs that died between the swaps of two schemas: one
+    schema is replaced, while another is still loading or has already been put back by an undo.
     """
     # `half` marks an unfinished swap. In the entry of an undo, `of` is the restore that it reverts.
     died_in_swap = [entry.of or entry.run for entry in kept if entry.half]
@@ -243,9 +256,10 @@ def is_obsolete(marks: Mapping[str, bytes], schemas: Mapping[str, Schema]) -> bo
 
 
 def origin_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
-    """Return SQL that records in the marker table of `schema` that this run uses it for the schema `live`.
+    """Return SQL that writes into the marker table of `schema` which run uses it, and for which `live`
+    schema.
 
-    `more` are further marker rows.
+    A later undo or clean-up reads these rows. ``job`` is the run's start time, and `more` are further rows.
     """
     rows = {"run": context.run.id, "job": context.run.job, "live": live, **more}
     values = ", ".join(f"({literal(part)}, {literal(text)})" for part, text in rows.items())
@@ -253,7 +267,10 @@ def origin_sql(context: EngineContext, schema: str, live: str, **more: str) -> l
 
 
 def record_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
-    """Return SQL that marks `schema` as kept by this run, so that its change of `live` can be undone."""
+    """Return SQL that marks `schema` as kept by this run, so that its change of `live` can be undone.
+
+    `more` are further rows for the marker table.
+    """
     return origin_sql(context, schema, live, **more, stage=Stage.KEPT.value)
 
 

@@ -60,10 +60,11 @@ def read_links(context: EngineContext, server: Server, table: TableName) -> list
 
 
 def parked_name(home: str) -> str:
-    """Return the temporary name of a table that is parked in a live schema to get or lose its triggers.
+    """Return the temporary name of a table while it is "parked" in a live schema.
 
-    The name identifies `home`, the hasteward schema that the table comes from or goes to. It is a short hash,
-    because the server derives the names of constraints from it.
+    A table with triggers cannot be renamed into another schema, so its triggers are added or dropped while it
+    is parked. The name identifies `home`, the hasteward schema that the table comes from or goes to. It is a
+    short hash, because the server derives the names of constraints from it.
     """
     return f"{PARKED_PREFIX}{hashlib.sha256(encoded(home)).hexdigest()[:8]}"
 

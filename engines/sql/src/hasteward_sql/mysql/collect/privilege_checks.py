@@ -92,7 +92,8 @@ def check_each_schema(server: Server, wanted: Mapping[str, Sequence[str]]) -> No
         missing = ", ".join(dict.fromkeys(server.privileges.lacks(privileges, name)))
         if missing and is_ours(name):
             text = f"{missing} on the schemas in which a restore loads and keeps data"
-            # their names change with each run, so without patterns only a global grant covers them
+            # These schemas get new names in each run. So the grant needs a wildcard, or must be global
+            # on a server that allows no wildcards.
             grant = "ALL ON `hasteward\\_%`" if server.privileges.wildcards else f"{missing} ON *"
             reason_by_grant.setdefault(grant, text)
         elif missing:
@@ -184,7 +185,7 @@ def _split_grant(grant: str) -> tuple[set[str], str]:
     listed, separator, scope = grant.removeprefix("GRANT ").partition(" ON ")
     if not separator:
         return {grant}, ""
-    privileges = set(re.split(r", (?![^(]*\))", listed))
+    privileges = set(re.split(r", (?![^(]*\))", listed))  # not at the commas in a list of columns
     if scope.endswith(_GRANT_OPTION):
         privileges.add(_GRANT_OPTION)
     return privileges, scope.removesuffix(_GRANT_OPTION)

@@ -18,7 +18,7 @@ _KEYWORDS = {"Db": "DATABASE", "Username": "USER"}
 
 def read_servers(context: EngineContext, server: Server) -> dict[str, str]:
     """Return the SQL that creates each remote server (CREATE SERVER), by name. It contains passwords."""
-    if not server.sees_accounts:
+    if not server.sees_accounts:  # remote servers are stored in the schema mysql, like accounts
         return {}
     columns = ("Server_name", "Wrapper", "Port", *_OPTIONS)
     rows = server.rows(
@@ -43,7 +43,10 @@ def _create_sql(name: str, wrapper: str, port: str, values: Collection[str | Non
 
 
 def missing_servers(context: EngineContext, server: Server, names: Collection[str]) -> list[str]:
-    """Return the remote servers among `names` that are missing; [] if the user cannot list or create them."""
+    """Return the remote servers (CREATE SERVER) among `names` that a restore has to create.
+
+    The list is empty if the user may not list or create remote servers.
+    """
     if not names or not server.privileges.has_any(_CREATE_PRIVILEGES) or not server.sees_accounts:
         return []
     existing = read_servers(context, server)

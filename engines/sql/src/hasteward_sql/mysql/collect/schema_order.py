@@ -66,6 +66,7 @@ def read_schema_dependencies(
     if any(schema.views for schema in schemas.values()):
         with contextlib.suppress(RunFailed, Unproven):  # too long an answer must not cost the backup
             views = _read_dependencies(context, server, schemas, "VIEWS", "VIEW_DEFINITION")
+    # A column default uses another schema only by taking values from a sequence there.
     if any(schema.sequences for schema in schemas.values()):
         return SchemaDependencies(
             views, _read_dependencies(context, server, schemas, "COLUMNS", "COLUMN_DEFAULT")
@@ -76,14 +77,15 @@ def read_schema_dependencies(
 def _read_dependencies(
     context: EngineContext, server: Server, schemas: Mapping[str, Schema], table: str, column: str
 ) -> Needs:
-    """Map each schema to the schemas whose objects it names in this `column` of information_schema.`table`.
+    """Map each schema to the schemas whose objects its views or column defaults use.
 
-    Only definitions that seem to name another schema are fetched.
+    `table` and `column` say where information_schema has these definitions, such as VIEWS and
+    VIEW_DEFINITION. Only definitions that seem to name another schema are fetched.
     """
-    foreign = f"REPLACE({column}, CONCAT('`', TABLE_SCHEMA, '`.'), '') REGEXP '{_WITH_SCHEMA}'"
+    names_other_schema = f"REPLACE({column}, CONCAT('`', TABLE_SCHEMA, '`.'), '') REGEXP '{_WITH_SCHEMA}'"
     query = (
         f"SELECT TABLE_SCHEMA, {column} FROM information_schema.{table}"
-        f" WHERE {not_system_schema('TABLE_SCHEMA')} AND {foreign}"
+        f" WHERE {not_system_schema('TABLE_SCHEMA')} AND {names_other_schema}"
     )
     # Only a pair that names a real object counts, because "a.b" may also be a table's alias and a column.
     objects: set[tuple[str, str]] = set()

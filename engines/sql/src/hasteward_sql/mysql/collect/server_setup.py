@@ -133,7 +133,8 @@ def server_options(catalog: Catalog, settings: Iterable[tuple[str, str]]) -> lis
 def needs_time_zones(catalog: Catalog) -> bool:
     """Return whether a scratch server needs its time zone tables filled to load this snapshot.
 
-    They are needed for a zone that is given by name, as the zone of an event or of the source may be.
+    A named zone (``Europe/Berlin``) needs them, and an offset (``+01:00``) does not. The catalog has the zone
+    of the source server. Each event has a zone of its own, so any event may need them.
     """
     has_events = any(map(may_have_events, catalog.get("schemas", {}).values()))
     return has_events or str(catalog.get("time_zone") or "")[:1].isalpha()

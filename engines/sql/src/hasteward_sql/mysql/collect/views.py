@@ -87,7 +87,11 @@ class StrayViews:
         self._collation = ""
 
     def take(self, unit: Unit) -> None:
-        """Record the view that `unit` creates, if any, with the collation that was set before it."""
+        """Look at the next `unit` of the dump program's output, and add it to `found` if it creates a view.
+
+        The program sets a view's collation in an earlier statement, so that is remembered. It spreads CREATE
+        VIEW over several version comments (``/*!50001 ... */``), which are joined into plain SQL.
+        """
         if unit.kind is not UnitKind.STATEMENT:
             return
         if setting := _COLLATION.match(unit.data):
@@ -109,7 +113,9 @@ def read_views(context: EngineContext, server: Server, schema: Schema) -> list[V
     for batch in batches(name_by_query):
         views += _show_views(context, server, schema, {query: name_by_query[query] for query in batch})
     views = [
-        _diagnose(context, server, schema, view) if view.name in schema.broken and not view.invalid else view
+        _check_broken_view(context, server, schema, view)
+        if view.name in schema.broken and not view.invalid
+        else view
         for view in views
     ]
     return in_order(schema.name, views)
@@ -145,12 +151,13 @@ def _show_views(
     return [View(name, create, "", "", "the server does not understand its own definition")]
 
 
-def _diagnose(context: EngineContext, server: Server, schema: Schema, view: View) -> View:
+def _check_broken_view(context: EngineContext, server: Server, schema: Schema, view: View) -> View:
     """Return a view that the server reports as broken, marked as invalid unless only a definer is missing.
 
     Preparing the view's query as the current user shows which is the case. A view that only lacks a definer
     can still be restored.
     """
+    # Cut the SELECT out of "CREATE ... VIEW name (columns) AS SELECT ... WITH CHECK OPTION".
     query = re.split(rf" VIEW {re.escape(identifier(view.name))}{_COLUMNS} AS ", view.create, maxsplit=1)[-1]
     query = re.sub(r" WITH (CASCADED|LOCAL) CHECK OPTION$", "", query)
     try:
@@ -172,6 +179,7 @@ def in_order(schema: str, views: Iterable[View]) -> list[View]:
 
 def _referenced_views(schema: str, view: View, names: Collection[str]) -> list[str]:
     """Return the other views among `names` that `view` may select from, judging by its SQL."""
+    # A name after FROM, JOIN, "(" or ",", with or without this schema. A name before a dot is a qualifier.
     table_pattern = (
         rf"(?:\b(?:from|join)\b|[(,]) *\(*(?:{re.escape(identifier(schema))}\.)?({NAME_STR})(?!\.)"
     )
@@ -206,7 +214,11 @@ def view_names_in(text: bytes) -> list[str]:
 
 
 def view_statements_in(text: bytes) -> dict[str, bytes]:
-    """Return, by name, the last statement that creates each view, with the SET of its character set."""
+    """Return the SQL that creates each view in the dump `text`, by the view's name.
+
+    It runs from the SET of the view's character set to its CREATE VIEW. If a view is created twice, as it is
+    when its definer is missing, the last definition counts.
+    """
     by_name = {}
     sql = b""
     for unit in scan([text]):
@@ -229,6 +241,7 @@ def view_at(text: bytes, line: int) -> str:
     if line < 1:
         return ""
     for unit in scan([text]):
+        # Count down to the statement with that line, then take the first CREATE VIEW from there on.
         line -= unit.data.count(b"\n")
         if line >= 1 or unit.kind is UnitKind.COMMENT:
             continue

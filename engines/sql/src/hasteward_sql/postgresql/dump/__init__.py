@@ -65,9 +65,10 @@ def write(
     *,
     unlogged: Sequence[str] = (),
 ) -> tuple[SectionWriter, dict[str, Any]]:
-    """Write every section to `sink`, and return the writer with the proofs and the manifest's catalog.
+    """Dump the roles, the databases in `choice` and the server-wide settings to `sink`.
 
-    `found` holds the server's shared catalogs. `unlogged` names the tables whose rows a standby lacks.
+    Return the writer, which holds each section's digest, and the catalog for the manifest. `found` holds the
+    server's shared catalogs. `unlogged` names the tables whose rows a standby lacks.
     """
     end_orphans(context, source.login.place)
     reporter = context.reporter
@@ -101,11 +102,11 @@ def write(
     )
     entries = databases.write(choice.databases)
     while entries is None:
-        # The output was discarded, and the dump starts again.
+        # A schema change has spoiled the dump, and all output was discarded. Start again.
         _write_globals(writer, found)
         entries = databases.write(choice.databases)
     parameter_grants = parameters.result() if parameters else []
-    # This section comes last, so that a replay loads the content without these settings
+    # The settings for all roles come last, so that they do not affect the load when the dump is replayed.
     writer.text("everybody", "", global_settings_sql(found.settings, parameter_grants, found.superuser))
     excluded = [*choice.excluded, *databases.gone]
     catalog = catalog_entry(found, parameter_grants) | {"databases": entries, "excluded": excluded}
@@ -191,6 +192,7 @@ def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
             # A pooler drops our startup settings. pg_dump sets most of them itself, but not the role.
             options.append("--role=none")
         key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
+        # Newer versions guard their output against psql commands with a key, which must be alphanumeric.
         if b"--restrict-key" in answer.stdout and key:
             options.append(f"--restrict-key={key}")  # instead of a random key for each database
         return options

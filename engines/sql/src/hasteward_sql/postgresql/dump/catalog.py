@@ -76,7 +76,8 @@ def database_entry(row: Mapping[str, Any]) -> dict[str, Any]:
 def content_entry(counts: dict[str, int] | None, ownership: Ownership) -> dict[str, Any]:
     """Return the part of a database's manifest entry that describes its content.
 
-    `counts` is None if the object counts are unreliable, and is then recorded as null.
+    `counts` has the number of objects of each kind. It is None if they changed during the dump, and is then
+    recorded as null. "superuser" lists the objects that only a superuser can create.
     """
     return {
         # Extension indexes get a key of their own, because older releases compare every kind in "counts".

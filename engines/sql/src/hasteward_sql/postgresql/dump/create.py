@@ -34,31 +34,42 @@ class DatabaseCreation:
     keywords: Collection[str] = ()
 
     def sql(self, labels: Sequence[Sequence[str]] = (), *, converted: bool = False) -> bytes:
-        """Return the script that creates the database and connects to it.
+        """Return the psql script that creates the database and connects to it.
 
-        `labels` are pairs of provider and text for its security labels. Names, comments and settings are
-        shared by all databases and stored as bytes. So they are written unchanged, unless the server
-        `converted` them to UTF-8 when we read them.
+        Its statements and headings must match those of ``pg_dump --create``: older backups hold that output,
+        and a restore test compares the two.
+
+        `labels` are the database's security labels, as pairs of provider and text. `converted` means that the
+        server converted the name, comment and settings to UTF-8 when we read them. Otherwise they are the
+        stored bytes, which the encoding SQL_ASCII passes on unchanged.
         """
         encoding = "UTF8" if converted else "SQL_ASCII"
-        session = f"SET client_encoding = '{encoding}';\n{_SESSION}"
+        session_setup = f"SET client_encoding = '{encoding}';\n{_SESSION}"
         target = f"DATABASE {self._quote_if_needed(self.database)}"
         statements_by_kind = self._statements_by_kind(target, labels)
-        reconnect = [connect(self.database), session]
+        reconnect = [connect(self.database), session_setup]
         if not re.fullmatch(r"[\w.]+", self.database, re.ASCII):
+            # The name has more than ASCII letters, digits, "_" and ".". Like pg_dump, make psql pass its
+            # bytes to \connect unchanged.
             reconnect.insert(0, "\\encoding SQL_ASCII")
-        lines = [session]
+        lines = [session_setup]
         for kind, statements in statements_by_kind.items():
             if not statements:
                 continue
             if kind.startswith("DATABASE"):
+                # pg_dump connects after "DATABASE" to enter it, and after "DATABASE PROPERTIES" so that the
+                # settings take effect. These two headings have the bare name, the others "DATABASE name".
                 lines += [_heading(self.database, kind), *statements, *reconnect]
             else:
                 lines += [_heading(target, kind), *statements, ""]
         return encoded("\n".join(lines) + "\n")
 
     def _statements_by_kind(self, target: str, labels: Sequence[Sequence[str]]) -> dict[str, list[str]]:
-        """Return the statements for `target` ("DATABASE name"), by the type in pg_dump's headings."""
+        """Return the statements that create and set up `target` ("DATABASE name"), grouped as by pg_dump.
+
+        Each key is the "Type:" in pg_dump's heading. `labels` are security labels, as pairs of provider and
+        text. An "acl" of None means default privileges, which need no statement.
+        """
         comment = self.entry["comment"]
         return {
             "DATABASE": list(self._create(target)),
@@ -72,6 +83,7 @@ class DatabaseCreation:
         }
 
     def _quote_if_needed(self, name: str) -> str:
+        """Return `name` as pg_dump writes it: quoted only if it is a keyword or no plain lower-case name."""
         plain = re.fullmatch(r"[a-z_][a-z0-9_]*", name) and name not in self.keywords
         return name if plain else identifier(name)
 
@@ -85,6 +97,7 @@ class DatabaseCreation:
             locales = {"LOCALE": entry["collate"]}
         else:
             locales = {"LC_COLLATE": entry["collate"], "LC_CTYPE": entry["ctype"]}
+        # ICU_LOCALE or BUILTIN_LOCALE: "icu_locale" holds either. For libc it is None, and is left out.
         locales[f"{entry['provider'].upper()}_LOCALE"] = entry["icu_locale"]
         locales["ICU_RULES"] = entry["icu_rules"]
         clauses += [f"{option} = {_string(value)}" for option, value in locales.items() if value]
@@ -101,6 +114,8 @@ class DatabaseCreation:
         for grant in privileges_in_order(self.entry["grants"] or (), owner):
             privileges = held.setdefault((grant["grantee"], grant["grantor"]), {})
             privileges[grant["privilege"]] = grant["grantable"]
+        # PUBLIC and the owner start with default privileges. Unchanged defaults need no statement. Changed
+        # defaults are revoked completely, and the next loop grants what is held.
         for grantee, defaults in ((None, _PUBLIC_PRIVILEGES), (owner, _ALL_PRIVILEGES)):
             if held.get((grantee, owner)) == dict.fromkeys(defaults, False):
                 del held[grantee, owner]
@@ -108,6 +123,7 @@ class DatabaseCreation:
                 yield f"REVOKE {_list_sql(defaults)} ON {target} FROM {self._grantee_sql(grantee)};"
         for (grantee, grantor), privileges in held.items():
             if grantor != owner:
+                # Act as the original grantor, so that the server records the same one.
                 yield f"SET SESSION AUTHORIZATION {self._quote_if_needed(grantor)};"
             for grantable, option in ((False, ""), (True, " WITH GRANT OPTION")):
                 names = [name for name in _ALL_PRIVILEGES if privileges.get(name) is grantable]

@@ -135,8 +135,9 @@ class DatabaseWriter:
         self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
         self._running: dict[str, tuple[ExitStack, Download]] = {}
         #: by database, the attempts that schema changes have used up
-        self._changes = Counter[str]()
-        # A wait for a lock takes a minute. Between two waits, pg_dump frees the tables that it has locked.
+        self._attempts_used = Counter[str]()
+        # The retries after a lock timeout: as many waits of a minute as fit into the stall timeout. Between
+        # two waits, pg_dump frees the tables that it has locked.
         self._lock_waits_left = int(context.tuning.stall_seconds // 60) - 1
         #: the databases that are dumped without a second session for their catalog
         self._one_session: set[str] = set()
@@ -178,9 +179,11 @@ class DatabaseWriter:
                         dumped = self._dump_in_one_session(row)
                     else:
                         dumped = self._dump_in_snapshot(rows)
-                    return self._finish(row, dumped)
+                    return self._finish_database(row, dumped)
             except HastewardError as error:
                 self._end_running()
+                # A failed attempt's output is dropped, unless it was too large to buffer. The sink then has
+                # whole sections of it, or a part of one (`torn`), and the database cannot just be left out.
                 partly_stored = writer.torn or len(writer.sections) > sections_before
                 warning = None if partly_stored else self._why_gone(row)
                 if warning:
@@ -197,7 +200,7 @@ class DatabaseWriter:
         with fewer sessions. `partly_stored` means that the failed attempt's output has reached the sink.
         """
         if schema_change_in(error) and not self._keeps_changing(name):
-            self._count_change(error, name, partly_stored=partly_stored)
+            self._prepare_retry_after_change(error, name, partly_stored=partly_stored)
             return
         if not partly_stored and is_lock_timeout(error) and self._lock_waits_left > 0:
             self._lock_waits_left -= 1
@@ -207,6 +210,7 @@ class DatabaseWriter:
         session_problem = session_problem_in(error)
         if partly_stored or name in self._one_session or not session_problem:
             raise self._explain_failure(error, name) from error
+        # First stop dumping databases in parallel. If that is not enough, give up the catalog's session.
         if self._width > 1:
             self._width = 1
             return
@@ -216,18 +220,21 @@ class DatabaseWriter:
 
     def _keeps_changing(self, name: str) -> bool:
         """Return whether schema changes have used up all attempts to dump the database `name`."""
-        return self._changes[name] >= _ATTEMPTS
+        return self._attempts_used[name] >= _ATTEMPTS
 
-    def _count_change(self, error: HastewardError, name: str, *, partly_stored: bool) -> None:
-        """Count an attempt that a schema change has spoiled, and restart the whole dump if necessary.
+    def _prepare_retry_after_change(self, error: HastewardError, name: str, *, partly_stored: bool) -> None:
+        """Count and report an attempt to dump the database `name` that a schema change has spoiled.
 
-        The last attempt accepts whatever pg_dump gives, so that one busy table does not prevent the backup.
+        Normally only this database is dumped again. In two cases all output is discarded, and
+        `_RestartedError` starts the whole dump again. One is that the spoiled output is `partly_stored` in
+        the sink already.
 
-        A restart is needed in two cases. The failed output may be `partly_stored` already. Or the last
-        attempt comes next: the snapshot's tags must say so, and they are set before the first byte is stored.
+        The other is that the last attempt comes next. It accepts tables that may be saved empty, so that one
+        busy table does not prevent the backup. The snapshot's tags must warn of that, and can only be set
+        before its first byte is stored.
         """
         # Restarting the whole dump is expensive, so it uses up half of the attempts.
-        self._changes[name] += _ATTEMPTS // 2 if partly_stored else 1
+        self._attempts_used[name] += _ATTEMPTS // 2 if partly_stored else 1
         is_last_attempt = self._keeps_changing(name)
         if is_last_attempt:
             self._one_session.add(name)
@@ -259,7 +266,8 @@ class DatabaseWriter:
         creation = DatabaseCreation(
             name, database_entry(row), self._source.release.major, self._globals.keywords
         )
-        # The shared catalogs were read in the home database, and so converted from its encoding.
+        # `row` was read while connected to the login's `home` database. The server has converted its texts
+        # from that database's encoding to UTF-8, unless that encoding is UTF8 or SQL_ASCII.
         home = self._source.login.home
         converted = any(
             database["datname"] == home and database["encoding_name"] not in {"UTF8", "SQL_ASCII"}
@@ -285,7 +293,7 @@ class DatabaseWriter:
         catalog = dict(
             zip(self._statements, parse_catalog_results(self._source.login, appendix), strict=True)
         )
-        # the server has no name for an object that was dropped since the snapshot
+        # An object without a name was dropped since the snapshot. An error with `CHANGED` causes a retry.
         if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
             raise RunFailed(f"{CHANGED} {some(nameless)}")
         return _DumpedDatabase(spans, catalog)
@@ -311,9 +319,9 @@ class DatabaseWriter:
         self._start_dump(row, statements=())
         spans, _ = self._receive(name)
         after = read_catalog()
+        # Each entry is "STATE table NAME", and STATE changes when the table is rewritten or truncated.
         changed = sorted(set(before["tables"]) - set(after["tables"]))
         if changed and not self._keeps_changing(name):
-            # Each entry is "STATE table NAME".
             changed_tables = [printable(entry.partition(" ")[2]) for entry in changed]
             raise RunFailed(f"{CHANGED} {some(changed_tables)}")
         return _DumpedDatabase(spans, catalog=after, before=before)
@@ -368,19 +376,22 @@ class DatabaseWriter:
                 _, (stack, _) = self._running.popitem()
                 cleanup.push(stack)
 
-    def _finish(self, row: Row, dumped: _DumpedDatabase) -> dict[str, Any]:
+    def _finish_database(self, row: Row, dumped: _DumpedDatabase) -> dict[str, Any]:
         """Write the sequences and privileges that follow a database's content; return its manifest entry."""
         source = self._source
         name = str(row["datname"])
         ownership = parse_ownership(dumped.catalog)
         counts = dumped.catalog["counts"]
         if source.in_recovery:
-            # The counts leave out the sequences of extensions, so any extension may have some.
+            # A standby's sequences run ahead, so the primary's values are added. The counts leave out the
+            # sequences of extensions, so any extension may have some.
             self._write_sequences(name, may_exist=bool(counts["sequences"] or ownership.extensions))
-        # `rights_sql` takes an object that only one of its two arguments lists as possibly missing.
+        # If the catalog was read before and after the dump, `rights_sql` gets both readings. An object that
+        # is in only one may be missing from the dump, so its statements must tolerate that.
         owners = parse_owners(dumped.before["owners"]) if dumped.before else ownership.owners
         if _PUBLIC not in ownership.owners:
-            # a dropped "public" exists again in a new database and must not stay with the loading role
+            # The schema "public" was dropped here, but a restore's new database has it. Give it its default
+            # owner, so that the restore's temporary role does not keep it.
             owner = "pg_database_owner" if source.release.major >= _DATABASE_OWNER_FROM else source.login.user
             owners = {**owners, _PUBLIC: owner}
         self._writer.text("rights", name, without_load_role(rights_sql(owners, ownership), row))
@@ -449,11 +460,11 @@ class DatabaseWriter:
         Returns the tables of extensions whose rows the dump lacks.
         """
         left_out: list[tuple[str, str]] = []
-        if ownership.members:
+        if ownership.members:  # the tables that belong to extensions
             left_out = rows_left_out(self._context, self._source.login, name, ownership.members)
         names = {printable(member["table"]): tuple(member["name"]) for member in ownership.members}
         for table, extension in left_out:
-            if not self._excludes(name, names[table]):
+            if not self._excludes(name, names[table]):  # no warning for rows that the user has excluded
                 warning = gaps.extension_rows(name, printable(names[table]), table, extension)
                 self._context.reporter.emit(warning)
         for code, text in obstacles(name, ownership.superuser, ownership.lacks):

@@ -76,6 +76,8 @@ def dump_command(
     """
     name = str(row["datname"])
     encoding = str(row["encoding_name"])
+    # The tables to dump `without_rows` go on standard input, because the arguments of an exec are limited.
+    # The shell reads them up to an empty line, and pg_dump expects them in the database's encoding.
     listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in without_rows)
     feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
     if statements:
@@ -92,10 +94,14 @@ def dump_command(
 
 
 def _catalog_script(login: Login, statements: Sequence[str], without_rows: Sequence[Name]) -> str:
-    """Return the psql script that exports a snapshot for pg_dump and runs `statements` in it.
+    """Return the psql script that exports a snapshot for pg_dump and runs the catalog `statements` in it.
 
-    The last query looks for schema changes in a new snapshot. It is left unterminated, so that it runs only
-    when the shell appends `_CHECK_CHANGES`, after pg_dump has taken its locks.
+    The snapshot's name reaches pg_dump through descriptor 5. The script also detects schema changes: the
+    query ``changes`` lists the objects in the snapshot, and after COMMIT compares that list with the current
+    objects. Tables that are dumped `without_rows` are not watched.
+
+    The comparison is left unterminated, so that it runs only when the shell appends `_CHECK_CHANGES`, after
+    pg_dump has taken its locks.
     """
     return "".join(
         [

@@ -33,11 +33,11 @@ _LAG_BYTES = 64 * 1024 * 1024
 
 
 def closed_database_gap(row: Mapping[str, Any], expected: Expected) -> Gap | None:
-    """Return a gap for a database that allows no connections, if it should have been in the backup.
+    """Return a gap for a database that allows no connections, or None if nobody expects it in the backup.
 
-    It should if the login owns it, unless it is a template or internal to a managed service. It also should
-    if `expected` lists it as part of the last backup. A restore's temporary or kept database is never a gap,
-    nor is a database whose DROP has begun.
+    A database is expected if the last backup had it (`expected`). So is a database that the login owns,
+    except a template or a managed service's internal database. A restore's temporary or kept database is
+    never a gap, nor is a database whose DROP has begun.
     """
     name = str(row["datname"])
     if has_our_name(name, row["comment"]) or row["datconnlimit"] == DROPPING_CONNECTION_LIMIT:
@@ -66,9 +66,10 @@ def unlogged_table_gap(listed: str) -> Gap:
 
 
 def extension_rows(database: str, table: Name, quoted: str, extension: str) -> Warned:
-    """Return the gap for an extension's table whose rows pg_dump has left out.
+    """Return the gap in the backup for an extension's table whose rows pg_dump has left out.
 
-    It is only a warning if the extension is known to keep no user data in such tables.
+    It is only a warning if the extension is known to keep no user data in such tables. `quoted` is the
+    table's name in SQL, for the hint: once the table is detached from the extension, pg_dump dumps its rows.
     """
     subject = ".".join((database, *table))
     text = f"the rows of {subject} are left out: extension {extension} does not mark it as configuration"
@@ -79,9 +80,10 @@ def extension_rows(database: str, table: Name, quoted: str, extension: str) -> W
 
 
 def staleness(replay: Mapping[str, Any]) -> Iterator[Gap]:
-    """Yield a gap for each reason why a standby's data is out of date. `replay` comes from `read_replay`.
+    """Yield a gap in the backup for each reason why the dumped standby's data is out of date.
 
-    The age of the data alone proves nothing, because the primary may be idle.
+    `replay` has the "age" of its data and its configured "delay" in seconds, and the "backlog" of WAL that is
+    received but not replayed in bytes. The age alone proves nothing, because the primary may be idle.
     """
     since = f"its data is of {replay['time']} UTC"
     overdue = replay["age"] - replay["delay"]  # seconds beyond the configured delay

@@ -25,13 +25,14 @@ def mark_of(row: Mapping[str, Any]) -> str | None:
 
 
 def unmarked(row: Mapping[str, Any], record: RestoreRecord, server_globals: ServerGlobals) -> dict[str, Any]:
-    """Return the catalog `row` of an incomplete database as if its restore had finished.
+    """Return the pg_database `row` of a half-restored database as if its restore had finished.
 
-    The loading role is replaced by the intended owner, and the database is open to connections again. The
-    new key "incomplete" flags the row.
+    During a load, a database belongs to a temporary role, is closed to others, has a mark as its comment, and
+    may have TimescaleDB's restore mode on. A backup must not preserve any of that. The server's `record` of
+    restores has the intended owner and public access. The new key "incomplete" flags the row.
     """
     access = record.access_to(mark_of(row), server_globals.superuser)
-    # Loading roles are not among the dumped roles.
+    # The owner must be a role that the dump creates, which the temporary role is not.
     dumped_roles = {role["rolname"] for role in server_globals.roles}
     candidates = (row["owner"], access.owner, server_globals.superuser)
     owner = next(role for role in candidates if role in dumped_roles)

@@ -178,10 +178,10 @@ def select(
 def report_closed(
     context: EngineContext, found: ServerGlobals, choice: Choice, expected: gaps.Expected = tuple
 ) -> None:
-    """Report a gap in the backup for each of the user's databases that allows no connections.
+    """Report a gap in the backup for each database that is expected in it but allows no connections.
 
-    `choice.excluded` are the databases that cannot be dumped. `expected` returns the databases of the last
-    backup, which count whoever owns them.
+    `choice.excluded` are the databases that cannot be dumped. A database is expected if the login owns it, or
+    if the last backup had it; `expected` returns the names in that backup.
     """
     for row in found.databases:
         if row["datname"] not in choice.excluded:
@@ -193,9 +193,10 @@ def report_closed(
 def _with_incomplete(
     context: EngineContext, login: Login, server_globals: ServerGlobals, choice: Choice
 ) -> Choice:
-    """Return `choice` with its partly restored databases listed, and cleared of the traces of the load.
+    """Return `choice` prepared for dumping the databases that an interrupted restore has left half loaded.
 
-    Raises Refused if their restore is still running.
+    They are listed as `incomplete`, and their catalog rows lose the load's temporary owner and settings.
+    Raises Refused if a session holds the restore lock, because the restore is then still running.
     """
     holders, stored = query(context, login, f"SELECT json_build_array({HOLDERS}, {OWN_RECORD})")
     require_free(context, login, holders)
@@ -245,7 +246,7 @@ def _limit_to_readable(
         name = str(row["datname"])
         access = None
         is_required = row["owned"] or name in selection.databases
-        if mark_of(row) and row["datconnlimit"] == 0:
+        if mark_of(row) and row["datconnlimit"] == 0:  # a restore has not finished loading it
             why = "incomplete, and closed to all but superusers"
             remedy = "run its restore again"
         else:

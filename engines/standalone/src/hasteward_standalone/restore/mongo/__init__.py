@@ -84,6 +84,7 @@ def restore(
     by_default = saved if with_admin else saved - {"admin"}
     wanted = sorted(set(options.databases) or by_default)
     if options.rename:
+        # --as: the prelude, which lists the collections, is put back so that it is renamed with the rest.
         _require_new_database(state, options.rename)
         pieces = _rename_database(itertools.chain([stored], pieces), wanted[0], options.rename)
         stored = _take_prelude(pieces)
@@ -92,6 +93,7 @@ def restore(
     if not rights.can_rename:
         require_no_foreign_restore(state.foreign, scope.databases)
     if scope.skipped:
+        # Filter out the time series that this login cannot restore, and the oplog, which it cannot replay.
         renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
         pieces = renamer.rename_all(itertools.chain([stored], pieces))
         stored = _take_prelude(pieces)
@@ -117,7 +119,8 @@ def restore(
         return RestoreOutcome(planned_only=True)
 
     with exclusive(context, client, rights, record.home, state) as session:
-        _require_planned(session.state, state, record)
+        # The plan was made without the lock, so check that no more is replaced or dropped than it said.
+        _require_empty_databases_still_empty(session.state, state, record)
         to_drop_now = _time_series_to_drop(session.state, stored, record, force=options.force)
         if new := set(to_drop_now) - set(dropped):
             raise outdated(f"the time series {', '.join(sorted(new))} was created")
@@ -129,7 +132,7 @@ def restore(
             prelude = stored.without_validation(scope.validated if scope.relaxed else [])
             _load(session, scope, staging, itertools.chain([prelude], pieces))
             goal = _swap_goal(session, record, staging)
-            _require_planned(session.state, state, record)
+            _require_empty_databases_still_empty(session.state, state, record)
             session.drop(staging.canaries)
         record = _make_live(session, goal, planned=state, keep_old=options.keep_old)
     checks = (f"the archive verified by digest in {client.place}",)
@@ -139,9 +142,10 @@ def restore(
 def _make_live(
     session: Session, goal: JournalRecord, *, planned: ServerState, keep_old: bool
 ) -> JournalRecord:
-    """Swap the loaded collections in, keep or drop the replaced collections, and return the final record.
+    """Swap the loaded collections in as `goal` describes, and return the final journal record.
 
-    `planned` is the state for which the plan was confirmed; collections created since are never dropped.
+    With `keep_old`, the replaced collections stay, and get digests that reveal later writes to them.
+    Otherwise they are dropped, except those created since the `planned` state, which the user has confirmed.
     """
     method = "copying" if goal.copies else "renaming"
     session.context.reporter.emit(PhaseStarted("swap", f"{method} the collections"))
@@ -235,7 +239,10 @@ def _plan(
     options: RestoreOptions,
     dropped: Sequence[str],
 ) -> Plan:
-    """Return the restore's steps and what it replaces, without title and notes. `dropped` are time series."""
+    """Return the restore's steps and the live data that it gives up; the caller adds title and notes.
+
+    `dropped` are the live time series that must be dropped before the load, because they cannot be renamed.
+    """
     steps = []
     gives_up = []
     if state.staged:
@@ -260,14 +267,19 @@ def _plan(
 
 
 def _count_replaced(state: ServerState, record: JournalRecord) -> Counter[str]:
-    """Count the live collections and views that the swap replaces, by database."""
+    """Count the live collections and views that the swap replaces, by database.
+
+    Time series cannot be renamed, so they take no part in the swap.
+    """
     live = state.live(record.databases)
     return Counter(
         collection.name.database for collection in live if collection.kind is not CollectionKind.TIME_SERIES
     )
 
 
-def _require_planned(state: ServerState, planned: ServerState, record: JournalRecord) -> None:
+def _require_empty_databases_still_empty(
+    state: ServerState, planned: ServerState, record: JournalRecord
+) -> None:
     """Raise Refused if a database that was empty in the `planned` state has collections now.
 
     The swap would replace them, and nobody has confirmed that.
@@ -365,8 +377,9 @@ def _drop_replaced(
     """
     planned_uuids = {collection.uuid for collection in planned.live(record.databases)}
     collections = session.state.listing.collections
+    # `record.outgoing` maps the UUID of each replaced collection to the name that it had while live.
     if record.copies:
-        # A kept copy has a new UUID, so it is matched by the name of its original.
+        # The swap has copied instead of renaming. A copy has a new UUID, so it is matched by that name.
         originals = before.live(record.databases)
         names = {original.name for original in originals if original.uuid in planned_uuids}
         copies = [collection for collection in collections if collection.uuid in record.outgoing]

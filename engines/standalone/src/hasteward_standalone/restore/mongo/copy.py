@@ -22,9 +22,9 @@ from hasteward_standalone.restore.mongo.session import Session
 def copy(session: Session, source: Collection, to: CollectionName, *, drop: bool = False) -> None:
     """Copy a collection with its options and indexes, for a login that cannot rename it.
 
-    With `drop`, an existing collection `to` is dropped first. If the validator rejects old documents, the
-    copy is repeated with validation off. That drops the partial copy, so it needs `drop`, or a `to` of
-    hasteward's own.
+    With `drop`, an existing collection `to` is dropped first. If the validator rejects old documents, `to` is
+    dropped and copied again with validation off. Without `drop`, that is done only if `to` is one of
+    hasteward's own collections, so that no user data is dropped.
     """
     try:
         _copy(session, source, to, drop=drop, relaxed=False)

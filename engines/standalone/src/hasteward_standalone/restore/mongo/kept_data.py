@@ -24,14 +24,14 @@ _MEASURE_SECONDS = 15
 
 
 def list_kept(context: EngineContext, client: Client) -> tuple[KeptData, ...]:
-    """List the collections that restores have left, with the sizes that can be measured within the time
-    limit.
+    """List the collections that restores have left, with their sizes.
 
-    A size counts the documents, without indexes and compression.
+    Measuring a collection means reading all of it, so sizes that are not known after `_MEASURE_SECONDS` stay
+    None. A size counts the documents, without indexes and compression.
     """
     listed = list(_kept_data(read_state(context, client)))
     deadline = context.clock.monotonic() + _MEASURE_SECONDS
-    return tuple(replace(data, size=_size(context, client, data, deadline)) for data in listed)
+    return tuple(replace(data, size=_measure_size(context, client, data, deadline)) for data in listed)
 
 
 def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]) -> None:
@@ -49,6 +49,7 @@ def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]
         if half_done := session.state.half_swapped:
             raise unfinished_run_error(half_done, client)
         require_listed(chosen, list(_kept_data(session.state)))
+        # An INCOMPLETE entry names a database. An ABANDONED record that lists a time series clears its mark.
         accepted_databases = {data.name for data in chosen if data.kind is KeptKind.INCOMPLETE}
         for name, record in session.state.incomplete.items():
             if name.database in accepted_databases:
@@ -57,10 +58,14 @@ def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]
 
 
 def _kept_data(state: ServerState) -> Iterator[KeptData]:
-    """Yield this cluster's staged and replaced collections, and its databases with incomplete time series."""
+    """Yield an entry for everything that this cluster's restores have left, with the run that left it.
+
+    A collection was either loaded and never live (LEFTOVER), or set aside by a swap (REPLACED). A database
+    with a half-loaded time series is INCOMPLETE.
+    """
     by_job = {record.job: record for record in state.journal}
-    # The UUID identifies the run better than the time in the name: an undo that was rolled back has renamed
-    # the collections of an earlier run after itself.
+    # A collection's name has the start time ("job") of the run that renamed it last. That may be an undo
+    # that was rolled back, so the run that replaced the collection is first looked up by UUID.
     by_uuid = {}
     for swap in state.runs:
         if swap.phase is not Phase.ABANDONED:
@@ -81,17 +86,23 @@ def _kept_data(state: ServerState) -> Iterator[KeptData]:
         yield KeptData(database, f"time series in database {database}", "", record.job, KeptKind.INCOMPLETE)
 
 
-def _size(context: EngineContext, client: Client, data: KeptData, deadline: float) -> int | None:
-    """Measure a kept collection by dumping it. Return None if that fails or the `deadline` passes."""
+def _measure_size(context: EngineContext, client: Client, data: KeptData, deadline: float) -> int | None:
+    """Return the bytes of a kept collection's documents, or None if they cannot be measured.
+
+    MongoDB's tools cannot ask the server for a size, so the whole collection is dumped and its bytes are
+    counted. That burdens the server, and is therefore given up at the `deadline`.
+    """
     size = 0
 
     def count(piece: Piece) -> None:
+        """Add the documents in a piece of the dump to `size`. Raise RunFailed to end the dump when late."""
         nonlocal size
         if context.clock.monotonic() > deadline:
             raise RunFailed("out of time")
         if isinstance(piece, Documents):
             size += sum(map(len, piece.documents))
 
+    # An INCOMPLETE entry names a live database with a half-loaded time series, not a collection to dump.
     if data.kind is KeptKind.INCOMPLETE or context.clock.monotonic() > deadline:
         return None
     try:

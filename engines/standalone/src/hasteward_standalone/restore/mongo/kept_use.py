@@ -88,15 +88,15 @@ def in_use(context: EngineContext, client: Client, chosen: Sequence[KeptData]) -
 
 
 def _was_written(context: EngineContext, client: Client, collection: Collection, recorded: str) -> bool:
-    """Return whether a kept collection differs from its `recorded` digest (``COUNT CHECKSUM``).
+    """Return whether a kept collection was written to since its digest (``COUNT CHECKSUM``) was `recorded`.
 
-    A collection that is now too large to read must have grown. Fewer documents under a TTL do not count.
+    Only small collections get a digest, so a collection that is now too large to read has grown. If documents
+    expire by a TTL, a lower count is taken for the server's own deletions, and not for a write.
     """
     try:
         digest = _read_digest(context, client, collection)
     except _TooLarge:
         return True
-    # the server goes on deleting the documents that expire
     definitions = (collection.options, *collection.metadata.get("indexes", ()))
     expires = any("expireAfterSeconds" in definition for definition in definitions)
     if expires and digest.documents < int(recorded.partition(" ")[0]):
@@ -105,6 +105,7 @@ def _was_written(context: EngineContext, client: Client, collection: Collection,
 
 
 def _read_digest(context: EngineContext, client: Client, collection: Collection) -> _Digest:
+    """Dump a collection to compute its digest. Raise `_TooLarge` if it has more than `_MOST_BYTES`."""
     digest = _Digest()
     client.dump_collection(context, digest.add, collection.name)
     return digest

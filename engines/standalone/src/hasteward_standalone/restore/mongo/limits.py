@@ -44,7 +44,7 @@ def scope_of(
     Raise Refused if something has to be left out and --force is not given, or if no database is writable.
     """
     accounts = not options.databases and any(collection.name in ACCOUNTS for collection in stored.collections)
-    if rights.can_rename:
+    if rights.can_rename:  # only an administrator can, who can restore everything else too
         return RestoreScope(databases, accounts, stored.has_oplog)
     writable = list(filter(rights.can_write, databases))
     if not writable:
@@ -54,8 +54,8 @@ def scope_of(
     left_out += [f"the time series {name}" for name in skipped]
     if accounts:
         left_out.append("users and roles")
-    # The oplog is missed only if these databases were written during the dump. The catalog lists them by
-    # their names before --as.
+    # This login cannot replay the oplog. That loses something only if these databases were "written" during
+    # the dump. The manifest lists them by their original names, not by the name from --as.
     sources = options.databases if options.rename else writable
     if stored.has_oplog and set(sources) & set(manifest.catalog.get("written", sources)):
         left_out.append("the writes during the dump (the data is then not of one moment)")
@@ -89,13 +89,14 @@ def scope_of(
 def _time_series_to_skip(
     rights: MongoPrivileges, stored: Prelude, databases: Sequence[str]
 ) -> list[CollectionName]:
-    """Return the snapshot's time series that a login without applyOps leaves out.
+    """Return the snapshot's time series in `databases` that a login which is no administrator leaves out.
 
-    A login with roles for single databases cannot load time series at all, so all are skipped. Whether a
-    server-wide role can is not known beforehand. It skips those that exist, because they would have to be
-    dropped for a load that may fail.
+    A login with roles for single databases cannot load time series, so it skips them all. A login with a
+    server-wide role may be able to, but only trying shows it. So it skips the time series that exist in the
+    server: these would have to be dropped for a load that may then fail.
     """
     live = set(rights.server.names)
+    # Access to hasteward's own database is taken as the sign of a server-wide role.
     is_server_wide = rights.can_write(JOURNAL.database)
     names = (
         collection.name for collection in stored.collections if collection.kind is CollectionKind.TIME_SERIES

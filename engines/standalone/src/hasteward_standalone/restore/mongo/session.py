@@ -48,7 +48,8 @@ class Session:
         self.client = client
         self.rights = rights
         self.state = read_state(context, client)
-        #: the runs that we may close; a login that cannot see our lock may begin another
+        #: The runs that `clean_up` may abandon: our own, and those that were left loading when we took the
+        #: lock. A run that appears later may be alive, because its login may not see our lock.
         self._closable_runs = {record.run for record in self.state.open_runs if record.phase is Phase.LOADING}
 
     @cached_property
@@ -79,14 +80,21 @@ class Session:
         return self.state
 
     def apply(self, entries: Sequence[Mapping[str, Any]], *, what: str) -> None:
-        """Apply oplog entries one by one, under our lock. To rename or drop what is missing is no error."""
+        """Run commands in the server, by having mongorestore replay them as oplog `entries`.
+
+        MongoDB's tools have no other way to send a command such as a rename. To rename or drop a missing
+        collection is no error. `what` names the work in error messages.
+        """
         if entries:
             self.context.check_lease()
             archive = oplog_archive(self.state.listing, entries)
             self.client.load(self.context, archive, "--oplogReplay", BYPASS, what=what)
 
     def write(self, record: JournalRecord) -> None:
-        """Append a record to its journal in the server, and to `state`."""
+        """Append a record to the journal in the database `record.home`, and to `state`.
+
+        A login that can rename writes it as an oplog entry. Other logins may not, and use mongoimport.
+        """
         name = journal_in(record.home)
         # The record's _id is the number of records in that journal; 0 means that it has to be created.
         number = sum(earlier.home == record.home for earlier in (*self.state.journal, *self.state.copied))
@@ -100,7 +108,10 @@ class Session:
         self.state = replace(self.state, journal=(*self.state.journal, record))
 
     def create(self, options: Mapping[CollectionName, Mapping[str, Any]]) -> None:
-        """Create an empty collection or a view for each name in `options`, unless it exists."""
+        """Create an empty collection or a view for each name in `options`, unless it exists.
+
+        This is done by giving mongorestore an archive that has their definitions and no documents.
+        """
         if not options:
             return
         collections = tuple(
@@ -125,6 +136,7 @@ class Session:
             self.apply(list(map(drop, to_drop)), what="dropping collections")
         elif to_drop:
             self.context.check_lease()
+            # This login may not apply oplog entries, so it imports nothing with mongoimport --drop.
             for name in to_drop:
                 self.client.import_json(self.context, name, [], "--drop")
 
@@ -136,35 +148,45 @@ class Session:
         """
         state = self.state
         rights = self.rights
-        ended = [
+        ended_runs = [
             record
             for record in state.open_runs
             if record.run in self._closable_runs and rights.can_write(record.home)
         ]
-        spared = {record.job for record in state.open_runs if record not in ended}
+        # A staged collection's name has its run's start time ("job"). `foreign` collections belong to runs
+        # whose journal this login cannot see.
+        spared_jobs = {record.job for record in state.open_runs if record not in ended_runs}
         if not rights.can_rename:
-            spared.update(map(job_of, state.foreign))
+            spared_jobs.update(map(job_of, state.foreign))
         self.drop(
-            name for name in state.staged if job_of(name) not in spared and rights.can_write(name.database)
+            name
+            for name in state.staged
+            if job_of(name) not in spared_jobs and rights.can_write(name.database)
         )
-        for record in ended:
-            # An abandoned record clears the mark of the time series that it lists, so it omits the incomplete
-            # ones.
-            marked = {str(name) for name in state.incomplete} & set(record.in_place)
-            self.write(replace(record, phase=Phase.ABANDONED, in_place=sorted(set(record.in_place) - marked)))
-            for name in sorted(marked):
+        for record in ended_runs:
+            # A time series that an ABANDONED record lists in `in_place` no longer counts as incomplete. So
+            # the half-loaded time series are left out of that list.
+            half_loaded = {str(name) for name in state.incomplete} & set(record.in_place)
+            self.write(
+                replace(record, phase=Phase.ABANDONED, in_place=sorted(set(record.in_place) - half_loaded))
+            )
+            for name in sorted(half_loaded):
                 text = f"time series {name} may be incomplete: run {record.run} was loading it"
                 self.context.reporter.emit(Warned("restore.time_series", text))
 
     @contextlib.contextmanager
     def loading(self, record: JournalRecord) -> Iterator[None]:
-        """Write `record` to the journal before a block that loads data; drop that data if the block fails."""
+        """Write `record` to the journal before a block that loads data; drop that data if the block fails.
+
+        Nothing is dropped if the record belongs to a swap that has begun, or is no longer open in the
+        journal.
+        """
         if record not in self.state.open_runs:
             self.write(record)
         try:
             yield
         except HastewardError:
-            with contextlib.suppress(HastewardError):  # the next restore or undo does it then
+            with contextlib.suppress(HastewardError):  # if this fails, the next restore or undo cleans up
                 if record.phase is Phase.LOADING and record in self.reread().open_runs:
                     self.clean_up()
             raise

@@ -72,9 +72,10 @@ class Staging:
         return None if name in self._stored_views else self._staging_name(name)
 
     def written(self, operation: Operation) -> CollectionName | None:
-        """Return the collection on which an oplog write is replayed, or None to leave the write out.
+        """Return the staged collection on which to replay a write from the oplog, or None to skip the write.
 
-        A change to a view is applied to `views` instead. A dropped collection is no longer expected.
+        Views are created only by the swap, so a write to ``system.views`` changes their definitions in
+        `views` instead. A collection that the oplog drops is no longer `expected` after the load.
         """
         name = operation.name
         if operation.verb == "drop":
@@ -92,10 +93,11 @@ class Staging:
         """
         if name.database not in self._databases or not is_live(name):
             return None
+        # A time series X has its documents in system.buckets.X, whose `owner` is X. Others own themselves.
         series = name.owner
         if series in self.time_series:
             return name
-        if series != name:
+        if series != name:  # the documents of a time series that the archive does not list
             self.left_out.add(series)
             return None
         if name not in self.names:
@@ -113,11 +115,12 @@ class Staging:
         # with --as, the key still names the original database
         prefix = f"{operation.name.database}."
         view = prefix + CollectionName.of(definition.pop("_id", "")).collection
-        if operation.verb == "drop":
+        if operation.verb == "drop":  # system.views itself was dropped, with all views of the database
             self.views = {
                 name: options for name, options in self.views.items() if not name.startswith(prefix)
             }
-        elif operation.verb == "d":
+        elif operation.verb == "d":  # one view was deleted
             self.views.pop(view, None)
         elif not definition.get("viewOn", BUCKETS).startswith(BUCKETS):
+            # A view was created or changed. The default skips a write without "viewOn", which defines none.
             self.views[view] = definition

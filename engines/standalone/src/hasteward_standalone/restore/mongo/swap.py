@@ -132,11 +132,12 @@ def _remaining_commands(state: ServerState, record: JournalRecord) -> Iterator[E
 
 
 def bystanders(state: ServerState, swapped: JournalRecord) -> dict[str, str]:
-    """Return the live collections that others have created since a swap, as names by UUID.
+    """Return the live collections that took no part in the swap `swapped`, as {UUID: name}.
 
-    They can stay live when the swap is reverted. A collection is left out if an old collection needs its name
-    back.
+    Others have created them since, and they can stay live when the swap is reverted. A collection is left out
+    if a replaced collection needs its name back.
     """
+    # The reverse swap would bring the replaced (`outgoing`) collections back in, under these names.
     needed = _pending_renames(state, replace(swapped, incoming=swapped.outgoing))
     others = (
         collection for collection in _outgoing(state, swapped) if collection.uuid not in swapped.outgoing
@@ -157,8 +158,9 @@ def require_renamable(state: ServerState, record: JournalRecord) -> None:
 def swap(session: Session, record: JournalRecord) -> JournalRecord:
     """Make the incoming collections and views of `record` live, and keep what they replace.
 
-    Return the record with what it has replaced. `record` may belong to an interrupted run: then the
-    collections that it has recorded still count, and its possibly partial copies are dropped first.
+    Return the record with the replaced collections and views filled in. This can also finish an interrupted
+    run. If that run died while it copied live collections aside, its copies may be partial, and are dropped
+    first.
     """
     if spare := [name for name in session.state.spare_copies if job_of(name) == record.job]:
         session.drop(spare)
@@ -180,11 +182,14 @@ def _swap_by_copies(session: Session, record: JournalRecord) -> JournalRecord:
     Nothing live is touched until all of it has a copy, and no source is dropped before the end.
     """
     state = session.state
+    # Copying aside changes nothing live, so it counts as LOADING and is cleaned up after a failure. But a
+    # server that is half swapped already must stay recorded as SWAPPING.
     with session.loading(replace(record, phase=Phase.SWAPPING if state.half_swapped else Phase.LOADING)):
         kept = _copy_aside(session, record)
     state = session.state
     views = views_of(state.live(record.databases))
     incoming = _pending_renames(state, record)
+    # The tools refuse to drop system.js (`FUNCTIONS`), so it stays.
     outgoing = {live.name for live in _outgoing(state, record) if live.name.collection != FUNCTIONS}
     by_name = {collection.name: collection for collection in state.listing.collections}
     old_views = {**views, **record.old_views}
@@ -196,6 +201,7 @@ def _swap_by_copies(session: Session, record: JournalRecord) -> JournalRecord:
             copy(session, by_name[source], name, drop=name in outgoing)
         session.create({CollectionName.of(name): definition for name, definition in record.views.items()})
         _require_options(session.reread(), {name: by_name[source] for name, source in incoming.items()})
+        # The live collections are copies with new UUIDs, and an undo must find them by these.
         record = replace(
             record, incoming=_live_names_by_uuid(session.state, {name: name for name in incoming})
         )
@@ -229,7 +235,8 @@ def _copy_aside(session: Session, record: JournalRecord) -> dict[str, str]:
 def _require_options(state: ServerState, sources: Mapping[CollectionName, Collection]) -> None:
     """Raise RunFailed if a copied collection lacks an essential option of its source, such as a validator.
 
-    If an application has just created the collection, mongorestore fills it, but gives it no options.
+    `sources` maps each copy's name to its source. If an application recreates a collection between our drop
+    and our copy, mongorestore fills it, but does not set its options.
     """
     for collection in state.listing.collections:
         if collection.name in sources:
@@ -264,6 +271,7 @@ def _swap_by_renames(session: Session, record: JournalRecord) -> JournalRecord:
     A failed swap is rolled back, unless it continues an interrupted swap or a rename may still be running.
     """
     state = session.state
+    # Record what is live now, for an undo. If an interrupted swap has recorded that already, its entries win.
     outgoing = {collection.uuid: collection.name.collection for collection in _outgoing(state, record)}
     old_views = {**views_of(state.live(record.databases)), **record.old_views}
     record = replace(record, phase=Phase.SWAPPING, outgoing=record.outgoing or outgoing, old_views=old_views)
@@ -291,7 +299,8 @@ def _rename_to_goal(session: Session, goal: JournalRecord) -> None:
     state = session.reread()
     if _pending_renames(state, goal) or goal.incoming.keys() - state.listing.uuids:
         raise _changed_by_others_error()
-    # an application that wrote while a name was free has created a collection of that name
+    # An application that wrote while a name was free has created a collection of that name. Our rename has
+    # then made the server move it to a temporary name (`_DISPLACED`).
     taken = set(state.listing.names)
     others = (collection.name for collection in _outgoing(state, goal))
     displaced = (name for name in others if _DISPLACED.fullmatch(name.collection))
@@ -311,16 +320,19 @@ def _is_rollback_safe(error: RunFailed) -> bool:
 def _roll_back(session: Session, record: JournalRecord) -> bool:
     """Make the collections and views from before a failed swap live again, and return whether that worked.
 
-    A collection that was live for a moment may have been written to, so it is kept.
+    Collections and views that others have created meanwhile stay live. A restored collection that was live
+    for a moment may have been written to, so it is set aside and not dropped.
     """
     try:
         state = session.reread()
         if not state.half_swapped:
             return False
-        live = views_of(state.live(record.databases))
-        views = {name: view for name, view in live.items() if name not in record.views}
+        live_views = views_of(state.live(record.databases))
+        other_views = {name: view for name, view in live_views.items() if name not in record.views}
         incoming = {**bystanders(state, record), **record.outgoing}
-        _rename_to_goal(session, replace(record, incoming=incoming, views={**views, **record.old_views}))
+        _rename_to_goal(
+            session, replace(record, incoming=incoming, views={**other_views, **record.old_views})
+        )
         session.clean_up()
     except HastewardError:
         return False

@@ -50,7 +50,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - existing_uuids):
         return _remove_leftovers(context, cluster, client, state, record, rights=rights)
     record = replace(record, copies=not rights.can_rename)
-    goal, exceptions = _undo_goal(context, state, record)
+    goal, caveats = _undo_goal(context, state, record)
     steps = [Step(f"swap the collections and views of {', '.join(goal.databases)} back", Reversal.REVERSIBLE)]
     if state.staged:
         steps.append(Step("drop the collections that were loaded and never live", Reversal.FORWARD_ONLY))
@@ -58,19 +58,19 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
         f"undo the restore of run {goal.undoes} in {cluster} in {client}",
         tuple(steps),
         tuple(f"database {name} as it is now (kept as {OLD}{goal.job}_*)" for name in goal.databases),
-        (*swap_notes(state, goal), *exceptions),
+        (*swap_notes(state, goal), *caveats),
         after=state.restores.last,
     )
     if not context.approve(plan):
         return PutBack(goal.undoes, planned_only=True)
     with exclusive(context, client, rights, goal.home, state) as session:
-        if _undo_goal(context, session.state, record) != (goal, exceptions):
+        if _undo_goal(context, session.state, record) != (goal, caveats):
             raise outdated("collections were dropped or created")
         goal = swap(session, goal)
         session.clean_up()
         record_digests(session, goal.run)
-    how = "was swapped back" if exceptions else "is as before the restore"
-    done = (*(f"database {name} {how}" for name in goal.databases), *exceptions)
+    how = "was swapped back" if caveats else "is as before the restore"
+    done = (*(f"database {name} {how}" for name in goal.databases), *caveats)
     return PutBack(goal.undoes, done, kept_names(goal))
 
 
@@ -82,7 +82,7 @@ def _undo_goal(
     The swap reverts `record`, or finishes it if it is an interrupted undo. Kept collections that were dropped
     meanwhile are left out of the goal.
     """
-    if not state.unfinished:  # a half swap must end, whatever is missing
+    if not state.unfinished:  # an interrupted swap must be resolved even if collections are missing
         _require_undoable(state, record)
     if state.unfinished and record.undoes:
         goal = record
@@ -103,14 +103,15 @@ def _undo_goal(
     existing_uuids = state.listing.uuids
     lost = sorted(name for uuid, name in goal.incoming.items() if uuid not in existing_uuids)
     incoming = {uuid: name for uuid, name in goal.incoming.items() if uuid in existing_uuids}
-    # what a person has loaded in the place of a lost collection stays
+    # If somebody has created a collection under the name of a lost one, it stays live. To find it, `known`
+    # lists every collection that the run has handled; `bystanders` returns the other live collections.
     known = replace(record, incoming={**record.incoming, **record.outgoing}, outgoing=incoming)
     incoming |= {uuid: name for uuid, name in bystanders(state, known).items() if name in lost}
     goal = replace(goal, incoming=incoming)
     require_renamable(state, goal)
     series = sorted(name for name in state.time_series if name.database in goal.databases)
-    exceptions = [f"the earlier {name} was dropped, and does not come back" for name in lost]
-    return goal, [*exceptions, *(f"time series {name} stays as it is" for name in series)]
+    caveats = [f"the earlier {name} was dropped, and does not come back" for name in lost]
+    return goal, [*caveats, *(f"time series {name} stays as it is" for name in series)]
 
 
 def _record_to_undo(state: ServerState, run: str) -> JournalRecord | None:
@@ -130,7 +131,11 @@ def _record_to_undo(state: ServerState, run: str) -> JournalRecord | None:
 
 
 def _require_undoable(state: ServerState, undone: JournalRecord) -> None:
-    """Raise Refused if collections that a run replaced were dropped, or what it loaded is no longer live."""
+    """Raise Refused unless the restore `undone` can still be reverted.
+
+    All collections that it replaced (`outgoing`) must still exist. What it loaded (`incoming`) must still be
+    live: not all dropped, and none set aside by a later run, whose data the undo would otherwise replace.
+    """
     names = {collection.uuid: collection.name for collection in state.listing.collections}
     if missing := sorted(name for uuid, name in undone.outgoing.items() if uuid not in names):
         raise Refused(
