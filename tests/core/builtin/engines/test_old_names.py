@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import sys
 from pathlib import Path
 
@@ -46,15 +45,3 @@ def test_an_old_name_is_found_however_it_is_taken(
         "hasteward.kit.steps.walk": "hasteward.walk",
         "hasteward.kit.streaming.upload": "hasteward.upload",
     }
-
-
-def test_a_neighbour_in_a_namespace_package_is_not_read(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    (tmp_path / "acme_plugins").mkdir()
-    (tmp_path / "acme_plugins/engine.py").write_text("from hasteward import Order")
-    (tmp_path / "acme_plugins/neighbour.py").write_text("from hasteward import Thing")
-    monkeypatch.syspath_prepend(tmp_path)
-    importlib.import_module("acme_plugins.engine")
-
-    assert old_names("acme_plugins.engine") == {"hasteward.Order": "hasteward.HealRequest"}

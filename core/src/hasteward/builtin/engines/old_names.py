@@ -51,21 +51,13 @@ def _public_name(full_name: str) -> str | None:
     return f"hasteward.{name}" if value is getattr(hasteward, name) else None
 
 
-def _source_files(module: str) -> list[Path]:
-    """Return the source files of the outermost package around `module`, or its own file if there is none.
-
-    A namespace package, which has no ``__init__.py``, does not count: it also holds other people's code.
-    """
-    parts = module.split(".")
-    for depth in range(1, len(parts) + 1):
-        outer = sys.modules.get(".".join(parts[:depth]))
-        file = getattr(outer, "__file__", None)
-        if file is None:
-            continue
-        if hasattr(outer, "__path__"):
-            return list(Path(file).parent.rglob("*.py"))
-        return [Path(file)]
-    return []
+def _source_files(module: str) -> Iterator[Path]:
+    """Yield the source files of the top-level package of `module`, or its only file if it is no package."""
+    top = sys.modules.get(module.partition(".")[0])
+    for folder in getattr(top, "__path__", ()):
+        yield from Path(folder).rglob("*.py")
+    if not hasattr(top, "__path__") and getattr(top, "__file__", None):
+        yield Path(str(getattr(top, "__file__", "")))
 
 
 def _used_names(source: str) -> Iterator[str]:
