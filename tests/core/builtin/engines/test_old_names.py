@@ -45,3 +45,7 @@ def test_an_old_name_is_found_however_it_is_taken(
         "hasteward.kit.steps.walk": "hasteward.walk",
         "hasteward.kit.streaming.upload": "hasteward.upload",
     }
+
+
+def test_cores_own_imports_are_not_blamed_on_the_toy_engine() -> None:
+    assert old_names("hasteward.testing.toy.engine") == {}

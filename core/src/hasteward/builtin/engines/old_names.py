@@ -24,6 +24,8 @@ _SUSPECT = re.compile(
 
 def old_names(module: str) -> dict[str, str]:
     """Return the old names that the package of `module` uses, each with its new name."""
+    if module.startswith("hasteward."):
+        return {}  # the toy engine is a part of core, which rightly imports its own private modules
     used_names: set[str] = set()
     for path in _source_files(module):
         used_names.update(_used_names(path.read_text(encoding="utf-8")))
