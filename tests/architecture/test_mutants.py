@@ -6,7 +6,7 @@ nothing that anybody could see. A new survivor fails this test, and so does one 
 
 The rest of the engines' `analyse` and `plan` has thousands of mutants and slower tests, so it is sampled.
 
-Each module is a test case: ``pytest tests/architecture/test_mutants.py -k domain.gaps``.
+Each module is a test case: ``pytest tests/architecture/test_mutants.py -k snapshots.gaps``.
 """
 
 from __future__ import annotations

@@ -73,7 +73,7 @@ def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
     """Return `schema` without the `parked` tables and their triggers, as a dump should contain it.
 
     A table that a killed restore has left under a temporary name is not user data. It is listed among the
-    `standins`, which the dump program is told to skip.
+    `standins`, which the dump program must skip.
     """
     triggers = {name: table for name, table in schema.trigger_tables.items() if table not in parked}
     return replace(
