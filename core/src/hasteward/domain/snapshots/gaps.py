@@ -27,7 +27,7 @@ NOT_COMPARED = "backup.not_compared"
 MORE_GAPS = "backup.more_gaps"
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
-#: the tag of a backup without gaps; those of earlier versions have no tag
+#: the tag of a backup without gaps; backups of older releases have no tag
 NO_GAPS = "none"
 _MAX_NAME_BYTES = 256
 _MAX_TEXT_BYTES = 500

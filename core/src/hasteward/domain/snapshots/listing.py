@@ -69,7 +69,7 @@ class SnapshotEntry:
 
     `predecessor` is set if the snapshot is of an empty or much smaller successor of another cluster, and is
     that cluster's last backup. `followers` is empty unless a backup with an earlier date was made after this
-    one (see the module `order`). If `records_gaps` is False, an earlier version made the backup, and its gaps
+    one (see the module `order`). If `records_gaps` is False, an older release made the backup, and its gaps
     are unknown. `pins` protect the backup from pruning after a loss of data.
     """
 

@@ -1,7 +1,7 @@
 """Splits one dump of several schemas into a separate dump for each schema. Pure.
 
 Each part gets the SET statements with which the dump begins, and a footer that reverts them. So it can be
-loaded alone into any schema, and earlier versions of hasteward read it like their own dumps.
+loaded alone into any schema, and older releases of hasteward read it like their own dumps.
 """
 
 from __future__ import annotations
