@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import threading
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
@@ -149,19 +150,25 @@ def test_four_sessions_restore_what_one_does(many: Any, steward: Any) -> None:
 def test_a_piece_that_fails_ends_the_others_and_nothing_goes_live(many: Any, steward: Any) -> None:
     steward.backup()
     many.sql("DELETE FROM many.heap")
-    live, started, others = many.content("many"), [], list[subprocess.Popen[bytes]]()
+    live = many.content("many")
+    blockers: list[subprocess.Popen[bytes]] = []
+    # Indexes are built by several threads. All must wait, or the index of `a` is built before `a` is dropped.
+    preparing = threading.Lock()
 
     def before(argv: Sequence[str]) -> None:
-        """When the first index is to be built, one table is held for ever and another has gone."""
-        if any("connect-timeout=5" in word for word in argv) and not started:
-            started.append(schema := next(one[11:] for one in argv if one.startswith("--database=")))
-            others.append(many.session("SELECT SLEEP(600) FROM parent", schema))
-            many.sql("SET foreign_key_checks = 0; DROP TABLE a", schema)
+        """Before the first index is built, lock one table for good and drop another."""
+        builds_an_index = any("connect-timeout=5" in word for word in argv)
+        with preparing:
+            if builds_an_index and not blockers:
+                option = next(word for word in argv if word.startswith("--database="))
+                schema = option.removeprefix("--database=")
+                blockers.append(many.session("SELECT SLEEP(600) FROM parent", schema))
+                many.sql("SET foreign_key_checks = 0; DROP TABLE a", schema)
 
     steward.host = standalone_kit.Watched(steward.host, before)
     with pytest.raises(RunFailed, match=r"the indexes of many\.a .* ERROR 1146"):
         steward.restore()
-    assert others[0].wait(60) != 0
+    assert blockers[0].wait(60) != 0
     assert (many.schemas(), many.content("many")) == (["many", "odd"], live)
     assert "hasteward_new" not in many.sql("SELECT DB FROM information_schema.PROCESSLIST")
 

@@ -173,11 +173,16 @@ def test_a_session_that_fails_ends_one_that_would_never_end(shop: Any, keeper: A
             time.sleep(0.05)
         server.psql(f"SELECT pg_terminate_backend({found[0]})")
 
+    # Sessions are started by several threads. All must wait until the event trigger exists.
+    preparing = threading.Lock()
+
     def before(argv: Sequence[str]) -> None:
-        if "replay" in argv and not blocked.is_set():
-            blocked.set()
-            server.psql(slow, server.psql("SELECT datname FROM pg_database WHERE datname ~ '^hasteward_new'"))
-            threading.Thread(target=end_one, daemon=True).start()
+        with preparing:
+            if "replay" in argv and not blocked.is_set():
+                blocked.set()
+                database = server.psql("SELECT datname FROM pg_database WHERE datname ~ '^hasteward_new'")
+                server.psql(slow, database)
+                threading.Thread(target=end_one, daemon=True).start()
 
     keeper.host = Watched(keeper.host, before)
     keeper.tuning = replace(keeper.tuning, stall_seconds=999)
