@@ -43,7 +43,7 @@ _GTID_LIMITS_NOTE = Diagnosis(
     "GTIDs were compared, rows were not",
     (
         "a change of the primary can erase the trace of rows that only a replica or the old primary had",
-        "neither do writes with sql_log_bin=0, nor transactions that were skipped or filtered",
+        "GTIDs do not show writes with sql_log_bin=0, or transactions that were skipped or filtered",
     ),
     "",
 )
