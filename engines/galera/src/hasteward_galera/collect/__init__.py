@@ -88,7 +88,7 @@ __all__ = ["ask", "collect", "read_cluster", "read_pods", "read_server", "read_s
 #: attempts to query the servers while their component changes
 _TRIES = 3
 #: how long to wait for a pod to say that its server has ended
-_ENDING_SECONDS = 10.0
+_EXIT_REPORT_SECONDS = 10.0
 #: a server that pauses all commits, and applies nothing for this long, has stalled
 _STALL_SECONDS = 5.0
 #: a server that does not start ends within this time, and its pod says so
@@ -136,6 +136,7 @@ def collect(
         if not restarting or not _can_wait_for_restarts(evidence):
             break
         files_in_use = any(_needs_stop(member) for member in evidence.members)
+        # Beyond the usual number of tries, wait only for files that are in use, and only until the deadline.
         if tries >= _TRIES and (not files_in_use or context.clock.monotonic() > deadline):
             break
         verb = "were" if len(restarting) > 1 else "was"
@@ -172,7 +173,7 @@ def _was_restarting(member: MemberEvidence) -> bool:
         return True
     if not isinstance(member.pod, Known) or member.pod.value.ready:
         return False
-    if member.pod.value.restarts > 0 and _is_silent(member):
+    if member.pod.value.restarts > 0 and _is_container_unreachable(member):
         return True
     return member.stale_bootstrap and has_no_socket(member)
 
@@ -383,8 +384,8 @@ def _with_servers(
         if not _answers_agree(evidence):
             is_done = tries >= _TRIES
         else:
-            is_timed_out = context.clock.monotonic() - started_at > _ENDING_SECONDS
-            is_done = is_timed_out or not isinstance(secret, Known) or not _may_have_ended(evidence)
+            is_timed_out = context.clock.monotonic() - started_at > _EXIT_REPORT_SECONDS
+            is_done = is_timed_out or not isinstance(secret, Known) or not _writer_may_have_exited(evidence)
         if is_done:
             return evidence
         context.clock.sleep(1)
@@ -398,11 +399,11 @@ def _with_stalls(
     Pausing commits is normal under load, as long as the server makes progress.
     """
     started_at = context.clock.monotonic()
-    stuck = _throttling(evidence.members)
+    stuck = _throttling_seqnos(evidence.members)
     while stuck and context.clock.monotonic() - started_at < _STALL_SECONDS:
         context.clock.sleep(1)
         evidence = _with_servers(context, cluster, evidence, secret)
-        stuck &= _throttling(evidence.members)
+        stuck &= _throttling_seqnos(evidence.members)  # A member whose seqno has advanced drops out.
     members = []
     for member in evidence.members:
         if isinstance(member.server, Known) and (member.name, member.server.value.seqno) in stuck:
@@ -413,7 +414,7 @@ def _with_stalls(
     return replace(evidence, members=tuple(members))
 
 
-def _throttling(members: tuple[MemberEvidence, ...]) -> set[tuple[str, int]]:
+def _throttling_seqnos(members: tuple[MemberEvidence, ...]) -> set[tuple[str, int]]:
     """Return the name and seqno of each member of a Primary component that pauses all commits."""
     throttling = set()
     for member in members:
@@ -423,18 +424,18 @@ def _throttling(members: tuple[MemberEvidence, ...]) -> set[tuple[str, int]]:
     return throttling
 
 
-def _may_have_ended(evidence: Evidence) -> bool:
+def _writer_may_have_exited(evidence: Evidence) -> bool:
     """Return whether no Primary component is known and a possible writer's container did not answer.
 
     Such a server may have just exited, which its pod reports only a little later.
     """
-    silent = [member.name for member in evidence.members if _is_silent(member)]
+    unreachable = [member.name for member in evidence.members if _is_container_unreachable(member)]
     if components(evidence):
         return False
-    return any(name in silent for name in possible_writers(evidence))
+    return any(name in unreachable for name in possible_writers(evidence))
 
 
-def _is_silent(member: MemberEvidence) -> bool:
+def _is_container_unreachable(member: MemberEvidence) -> bool:
     """Return whether the member's pod reports a running container in which no command could be run.
 
     The status script runs df even if the server does not answer, so an unread volume means that it never ran.
@@ -445,12 +446,14 @@ def _is_silent(member: MemberEvidence) -> bool:
 def _with_reread_pods(
     context: EngineContext, cluster: ClusterRef, members: tuple[MemberEvidence, ...]
 ) -> tuple[MemberEvidence, ...]:
-    """Read the pods of silent members again: their servers may have ended meanwhile."""
-    if not any(_is_silent(member) for member in members):
+    """Read the pods again in whose containers no command could be run: their servers may have ended."""
+    if not any(_is_container_unreachable(member) for member in members):
         return members
     pods = read_pods(context, cluster, [member.name for member in members])
     return tuple(
-        _with_reread_pod(context, cluster, member, pods[member.name]) if _is_silent(member) else member
+        _with_reread_pod(context, cluster, member, pods[member.name])
+        if _is_container_unreachable(member)
+        else member
         for member in members
     )
 

@@ -54,20 +54,21 @@ from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
 def deepen(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, watch: Callable[[], None]
 ) -> Evidence:
-    """Add the files of stopped members to the evidence, if this is a deep triage and nothing uses them.
+    """Add the Galera state files and recovered position of each stopped member, read through helper pods.
 
-    `watch` is called afterwards, so that a repair can raise if the servers were not kept stopped.
-
-    No files are read while the kubelet keeps restarting servers that wait for a Primary component: a read
-    takes longer than such a server stays down.
+    Only a deep triage starts such pods, and only on volumes that nothing uses. Otherwise the files are marked
+    Unread with the reason. `watch` is called afterwards, so that a repair can raise if the servers were not
+    kept stopped.
     """
     cache = FencedReadings(context, cluster, evidence)
-    members: dict[str, MemberEvidence] = {}
+    members = {member.name: member for member in evidence.members}
     members_to_read = []
     for member in evidence.members:
-        without_helper = _without_reading(context, evidence, member) or cache.recall(member)
-        members[member.name] = without_helper or member
-        if without_helper is None:
+        if skipped_member := _evidence_if_skipped(context, evidence, member):
+            members[member.name] = skipped_member
+        elif cached_member := cache.recall(member):
+            members[member.name] = cached_member
+        else:
             members_to_read.append(member)
     for member in _read_members(context, cluster, evidence.cluster, members_to_read):
         cache.keep(member)
@@ -78,7 +79,7 @@ def deepen(
     return replace(evidence, members=tuple(members.values()))
 
 
-def _without_reading(
+def _evidence_if_skipped(
     context: EngineContext, evidence: Evidence, member: MemberEvidence
 ) -> MemberEvidence | None:
     """Return the member's final evidence if no helper pod is to read its files; otherwise None.
@@ -88,6 +89,7 @@ def _without_reading(
     """
     # After its Jobs the operator scales up, and all that was read until then would have to be read again.
     recovery_jobs_run = any(other.job and not other.job.pod.restarts for other in evidence.members)
+    # A read takes longer than a server stays down that the kubelet keeps restarting.
     servers_may_start = servers_keep_starting(evidence) or (recovery_jobs_run and not components(evidence))
     if servers_may_start and server_of(member) is None and not isinstance(member.pod, Unread):
         return _with_unread_files(member, BY_STOP)
@@ -106,6 +108,7 @@ def _without_reading(
 
 
 def _with_unread_files(member: MemberEvidence, why: str) -> MemberEvidence:
+    """Return the member's evidence with `why` as the reason that its files were not read."""
     return replace(member, files=Unread(f"the files of {member.name}: {why}"))
 
 
@@ -149,10 +152,10 @@ def _read_members(
         for member, pod in zip(members, pods, strict=True):
             if isinstance(pod, PodRef):
                 mounted.append((member, pod))
-            elif pod is None:
+            elif pod is None:  # no room beside the other helper pods
                 postponed.append(member)
-            else:
-                results.append(_with_read_error(member, pod))
+            else:  # the error that kept the pod from starting
+                results.append(_with_read_error(member, error=pod))
         read_members = _read_in_helper_pods(context, facts, mounted)
     for member in read_members:
         if _volume_users(context, cluster, member) == users_before[member.name]:
@@ -166,6 +169,7 @@ def _read_members(
 
 
 def _with_read_error(member: MemberEvidence, error: Exception) -> MemberEvidence:
+    """Return the member's evidence with all that its failed helper pod was to read marked as Unread."""
     unread = Unread(f"the files of {member.name}: {error}")
     return replace(member, files=unread, recovered=unread, volume=unread)
 

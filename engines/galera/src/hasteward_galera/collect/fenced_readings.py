@@ -30,6 +30,7 @@ class FencedReadings:
         Without the gate, a server may have changed the files since they were read.
         """
         self._readings: _Readings = {}
+        #: the StatefulSet's generation; part of the cache key, so that a gate lifted in between is noticed
         self._generation = ""
         stateful_set = evidence.stateful_set
         if is_stopped_behind_gate(evidence) and isinstance(stateful_set, Known) and stateful_set.value.gated:

@@ -30,7 +30,9 @@ _LOG_LINES = 2000
 def with_last_stops(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
     """Add how each member's server last stopped, if the cluster is down or the operator is recovering it."""
     facts = evidence.cluster
-    if components(evidence) and not facts.chosen_pod:
+    has_primary_component = bool(components(evidence))
+    # `chosen_pod` is the member from which the operator's recovery bootstraps the cluster.
+    if has_primary_component and not facts.chosen_pod:
         return evidence
     members = []
     for member in evidence.members:
@@ -51,10 +53,11 @@ def with_proven_last(context: EngineContext, cluster: ClusterRef, evidence: Evid
     """
     memo_key = (cluster, "proven last")
     proven_last = str(context.memo.pop(memo_key, ""))
-    if components(evidence) and not evidence.cluster.latched:
+    is_outage_over = bool(components(evidence)) and not evidence.cluster.latched
+    if is_outage_over:
         return evidence
     evidence = replace(evidence, proven_last=proven_last)
-    flagged = flagged_member(evidence)
+    flagged = flagged_member(evidence)  # the member with safe_to_bootstrap
     if flagged is not None and stopped_last(evidence, flagged) is LastStopProof.PROVEN:
         context.memo[memo_key] = flagged.name
     return evidence

@@ -64,7 +64,8 @@ def _read_evidence(
 ) -> ReplicationEvidence:
     """Read every member's pod, replication state and volume once.
 
-    The start of the primary's binary logs is read too, if the analysis needs it.
+    The start of the primary's binary logs is read too, if a member has GTIDs that the primary may have
+    forgotten at its promotion.
     """
     pods = read_pods(context, cluster, _member_names(cluster, facts))
     argv = query_argv(DATA, CONFIG, QUERY)
@@ -106,7 +107,7 @@ def _parse_member(
     """
     ordinal = int(name.rpartition("-")[2])
     if not isinstance(answers, Known):
-        return ReplicationMember(name, ordinal, pod, answers, answers)
+        return ReplicationMember(name, ordinal, pod, server=answers, volume=answers)
     parts = answers.value
     server = attempt(f"the server of {name}", lambda: parse_replication(parts["status"]))
     volume = attempt(f"df in {name}", lambda: parse_volume(parts["disk"], faults=parts.get("faults")))

@@ -39,27 +39,28 @@ from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEnt
 SchemasCallback = Callable[[Sequence[str]], None] | None
 _SINGLE_TRANSACTION_ATTEMPTS = 2
 #: After this many failed dumps of a schema, a dump is accepted although objects were created or dropped.
-_ACCEPT_CREATED = 2
+_ACCEPT_CREATED_AFTER = 2
 #: After this many, a dump is accepted although tables were altered.
-_ACCEPT_ALTERED = 3
+_ACCEPT_ALTERED_AFTER = 3
 #: After this many, the schema is left out of the backup.
-_GIVE_UP = 5
+_MAX_FAILURES = 5
 #: A schema, column, table, routine, view, trigger or event is gone, a table was rebuilt after the snapshot
 #: (1412), or Galera has aborted the transaction for DDL (1213).
 _CODES = "1049|1054|1146|1213|1305|1347|1356|1360|1412|1539|1932"
 _MIGRATION_ERROR = re.compile(
     rf"error:? (?:{_CODES})\b|\((?:{_CODES})\)|Couldn't find table|Error in field count", re.IGNORECASE
 )
-_TRUNCATED = "for a table that is truncated all the time, give --exclude-table-data SCHEMA.TABLE"
+_TRUNCATE_HINT = "for a table that is truncated all the time, give --exclude-table-data SCHEMA.TABLE"
 
 
 class _ChangedError(Unproven):
     """Migrations in these `schemas` have broken a dump."""
 
     def __init__(self, schemas: Sequence[str], evidence: str) -> None:
+        """Report that DDL in `schemas` broke a dump. `evidence` is what changed, or the dump's error."""
         super().__init__(
             f"definitions changed during the dump: {evidence}",
-            hint=f"run the same command again when the migration has ended; {_TRUNCATED}",
+            hint=f"run the same command again when the migration has ended; {_TRUNCATE_HINT}",
             code="dump.changing",
         )
         self.schemas = schemas
@@ -94,21 +95,29 @@ class DumpAttempts:
     writer: SectionWriter
     source: DumpSource
     flag: SchemasCallback
+    #: the accounts and remote servers, which are written before the schemas
     opening: GlobalObjects = field(default_factory=GlobalObjects)
     saved: dict[str, SavedSchema] = field(default_factory=dict)
+    #: whether all schemas were dumped in one transaction
     one_moment: bool = False
     binlog: BinlogPosition | NoPosition = field(default=NoPosition("the schemas are of different moments"))
     binlog_lock: bool = False
     #: the binary log after the dump, if `binlog` holds only for the tables that were not changed until then
     _log_end: BinlogState | None = None
+    #: the server's Unix time before the first attempt; None without a binary log
     _started: int | None = None
     #: how many dumps of each schema were broken by a migration
     _failures: Counter[str] = field(default_factory=Counter)
+    #: the schemas that were given up, because their dump failed too often
     _left_out: list[str] = field(default_factory=list)
+    #: the schemas that were passed to `flag` already
     _flagged: set[str] = field(default_factory=set)
 
     def run(self) -> None:
-        """Write all sections except the grants: in one transaction if possible, else schema by schema."""
+        """Write all sections except the grants: in one transaction if possible, else schema by schema.
+
+        A dump that concurrent DDL breaks (`_ChangedError`) is discarded and started again.
+        """
         self._started = read_clock(self.context, self.server)
         for _ in range(_SINGLE_TRANSACTION_ATTEMPTS):
             if reason := why_separately(self.server, self.source):
@@ -121,7 +130,7 @@ class DumpAttempts:
         else:
             reason = f"migrations in {some_of(sorted(self._failures))} broke the dump twice"
         self._warn("dump.separately", f"each schema is dumped at its own moment: {reason}")
-        while True:
+        while True:  # This ends, because a schema that fails too often is left out.
             try:
                 return self._dump_separately()
             except _ChangedError as error:
@@ -205,12 +214,12 @@ class DumpAttempts:
 
     def _require_unchanged(self, stream: DumpStream) -> None:
         """Raise `_ChangedError` if definitions changed, or a selected schema appeared, during the dump."""
-        after = read_stamps(self.context, self.server)
+        checksums_now = read_stamps(self.context, self.server)
         changes = {
-            name: self._changed_objects(name, dumped, after.get(name, {}))
+            name: self._changed_objects(name, dumped, checksums_now.get(name, {}))
             for name, dumped in stream.dumped.items()
         }
-        for name in sorted(after.keys() - self.source.stamps.keys()):
+        for name in sorted(checksums_now.keys() - self.source.stamps.keys()):
             if not is_ours(name) and self.source.selection.holds(name):
                 changes[name] = ["the schema is new"]
         migrated = [name for name in changes if changes[name]]
@@ -229,19 +238,23 @@ class DumpAttempts:
         busy_first = sorted(self.source.schemas, key=lambda name: -self._failures[name])
         for name in self.source.uses.in_order(busy_first):
             while name not in self.saved and name not in self._left_out and self._still_exists(name):
-                written = len(self.writer.sections)
+                sections_before = len(self.writer.sections)
                 try:
                     with self.writer.together():
                         self.saved[name] = self._dump_schema(name)
                 except _ChangedError as error:
                     self._record_failure(error)
-                    if name in self._left_out or len(self.writer.sections) > written:
+                    is_partly_written = len(self.writer.sections) > sections_before
+                    if name in self._left_out or is_partly_written:
                         raise
         if not self.saved:
             raise Unproven("every schema was dropped during the dump", code="dump.changing")
 
     def _still_exists(self, name: str) -> bool:
-        """Return whether the schema still exists. Reread the catalog first if the schema has changed."""
+        """Return whether the schema still exists, just before its dump.
+
+        If the checksums of its definitions (stamps) have changed, the catalog in `source` is read again.
+        """
         if self._read_stamps(name) != self.source.stamps.get(name, {}):
             self._read_source()
         return name in self.source.schemas
@@ -254,7 +267,7 @@ class DumpAttempts:
         before = self.source
         failures = self._failures[name]
         # with their columns named, rows that do not fit their table are noticed
-        options = ["--complete-insert"] if failures >= _ACCEPT_CREATED else []
+        options = ["--complete-insert"] if failures >= _ACCEPT_CREATED_AFTER else []
         dumped = self._write_schemas([name], options).dumped[name]
         saved = self._describe_dump(name, dumped)
         stamps = self._read_stamps(name)
@@ -263,7 +276,7 @@ class DumpAttempts:
             return saved
         self._read_source()
         altered = altered_tables(before.stamps.get(name, {}), stamps)
-        accept_after = _ACCEPT_ALTERED if altered else _ACCEPT_CREATED
+        accept_after = _ACCEPT_ALTERED_AFTER if altered else _ACCEPT_CREATED_AFTER
         if failures < accept_after or not _is_restorable(name, dumped, before, self.source):
             raise _ChangedError([name], f"{name} ({some_of(changes)})")
         return replace(saved, schema=dumped.described(saved.schema), changed=changes)
@@ -320,11 +333,13 @@ class DumpAttempts:
         self._failures.update(error.schemas)
         # Only the first attempts dump schemas together. Before any is given up, an error names just one.
         name = error.schemas[0]
-        if self._failures[name] < _GIVE_UP:
+        if self._failures[name] < _MAX_FAILURES:
             self._warn("dump.again", f"{error.message}; it begins again")
         else:
             self._left_out.append(name)
-            text = f"schema {name} is left out after {_GIVE_UP} attempts; {error.message}; {_TRUNCATED}"
+            text = (
+                f"schema {name} is left out after {_MAX_FAILURES} attempts; {error.message}; {_TRUNCATE_HINT}"
+            )
             self._warn("dump.left_out", text)
 
     def _restart(self, error: _ChangedError) -> None:

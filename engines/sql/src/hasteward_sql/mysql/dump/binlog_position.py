@@ -26,9 +26,9 @@ _GTID = re.compile(rb"^-- SET GLOBAL gtid_slave_pos='([\d,-]*)';$", re.MULTILINE
 #: They also reveal a table that was created and dropped again, which comparing catalogs would miss.
 _UNORDERED = "Com_(create_(?!temporary)|alter_|rename_|drop_(index|user|role|server)|grant|revoke|xa_prepare)"
 #: These statements always invalidate the position.
-_UNPROVABLE = re.compile(r"Com_((drop|rename)_(user|role)|\w+_server|revoke|xa_prepare)")
+_INVALIDATES_POSITION = re.compile(r"Com_((drop|rename)_(user|role)|\w+_server|revoke|xa_prepare)")
 #: These statements invalidate the position only if they have changed the accounts.
-_OF_ACCOUNTS = re.compile(r"Com_((create|alter)_(user|role)|grant)")
+_MAY_CHANGE_ACCOUNTS = re.compile(r"Com_((create|alter)_(user|role)|grant)")
 #: The rows of other storage engines may lie on another server, to which a replay would write.
 _LOCAL_ENGINES = {
     "INNODB",
@@ -65,7 +65,7 @@ class BinlogState:
 
     def may_have_other_accounts(self, before: BinlogState) -> bool:
         """Return whether GRANT, or CREATE or ALTER of a user or role, has run since `before`."""
-        return any(map(_OF_ACCOUNTS.match, self.ran_since(before)))
+        return any(map(_MAY_CHANGE_ACCOUNTS.match, self.ran_since(before)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +108,7 @@ def read_log(
     if server.found.get(LOG_BIN) != "ON":
         return NoPosition("the server writes none")
     if server.flavour is Flavour.MARIADB:
+        # Only MariaDB's own dump program reads the position without a lock.
         if b"MariaDB" not in server.dumper_help:
             return NoPosition(f"{server.dumper} would lock the server to find it")
     elif obstacle := position_obstacle(context, server):
@@ -182,7 +183,7 @@ def dump_position(
     if (after.server_id, after.hostname) != (before.server_id, before.hostname):
         return NoPosition("another server answered after the dump")
     # The log and the dump may have these statements on different sides of the position.
-    if any(map(_UNPROVABLE.match, after.ran_since(before))):
+    if any(map(_INVALIDATES_POSITION.match, after.ran_since(before))):
         return NoPosition("a change of accounts or XA PREPARE ran during the dump")
     end = _snapshot_end(report)
     if isinstance(end, NoPosition):

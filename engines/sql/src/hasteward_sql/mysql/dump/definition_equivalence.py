@@ -22,7 +22,7 @@ _STRICT_SETTINGS = (
     b"SET sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', foreign_key_checks = 0,"
     b" time_zone = '+00:00';\n"
 )
-_COUNTER = re.compile(r"(\n\) .*?) AUTO_INCREMENT=(\d+)")
+_AUTO_INCREMENT_OPTION = re.compile(r"(\n\) .*?) AUTO_INCREMENT=(\d+)")
 
 
 class DefinitionComparer:
@@ -32,31 +32,37 @@ class DefinitionComparer:
     """
 
     def __init__(self, context: EngineContext, server: Server) -> None:
+        """Prepare to compare a backup's tables and views with their restored copies in scratch `server`."""
         self._context = context
         self._server = server
-        self._stored: Mapping[str, Definition] | None = None
+        #: the backup's CREATE statements, which the first call of `digests` supplies
+        self._backup_definitions: Mapping[str, Definition] | None = None
 
     def digests(self, definitions: Mapping[str, Definition]) -> Mapping[str, int]:
-        """Return a digest of each definition, equal to the stored dump's wherever only the wording differs.
+        """Return a digest of each table or view, equal to the backup's wherever only the wording differs.
 
-        The first call must pass the definitions of the stored dump. Later calls are compared with these.
+        A restore test calls this first with the backup's definitions, which are remembered, and then with
+        the definitions in the dump of the restored copy.
         """
-        if self._stored is None:
-            self._stored = definitions
-        differing = {}
+        if self._backup_definitions is None:
+            self._backup_definitions = definitions
+        equivalent = {}
+        to_check = {}
         for name, definition in definitions.items():
-            stored = self._stored.get(name)
-            if stored is not None and stored.sql != definition.sql:
-                differing[name] = stored
-        # A view that was invalid in the source has no statement that could be run.
-        equivalent = {name: stored for name, stored in differing.items() if not stored.sql}
-        equivalent |= self._equivalent_definitions(
-            {name: stored for name, stored in differing.items() if stored.sql}
-        )
+            in_backup = self._backup_definitions.get(name)
+            if in_backup is None or in_backup.sql == definition.sql:
+                continue
+            if in_backup.sql:
+                to_check[name] = in_backup
+            else:
+                # A view that was invalid in the source has no statement that could be run.
+                equivalent[name] = in_backup
+        equivalent |= self._equivalent_definitions(to_check)
+        # An equivalent object is hashed by the backup's text, so that the two digests match.
         return by_text({**definitions, **equivalent})
 
     def _equivalent_definitions(self, stored: Mapping[str, Definition]) -> dict[str, Definition]:
-        """Return the `stored` definitions that mean the same as the restored tables and views.
+        """Return the definitions `stored` in the backup that mean the same as the restored tables and views.
 
         A server rewords definitions, so the texts cannot be compared. Instead each object is dropped in the
         scratch server and created from its stored definition. It must then show the same SHOW CREATE as
@@ -109,10 +115,10 @@ def is_same_definition(restored: str, empty: str) -> bool:
     """
     if _auto_increment(restored) < _auto_increment(empty):
         return False
-    return _COUNTER.sub(r"\1", restored) == _COUNTER.sub(r"\1", empty)
+    return _AUTO_INCREMENT_OPTION.sub(r"\1", restored) == _AUTO_INCREMENT_OPTION.sub(r"\1", empty)
 
 
 def _auto_increment(create: str) -> int:
     """Return the AUTO_INCREMENT option of a CREATE TABLE, which is 1 if it is not shown."""
-    match = _COUNTER.search(create)
+    match = _AUTO_INCREMENT_OPTION.search(create)
     return int(match[2]) if match else 1

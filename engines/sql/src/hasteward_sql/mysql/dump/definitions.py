@@ -18,16 +18,16 @@ from hasteward_sql.mysql.facts.scanner import scan
 Title = tuple[str, str]
 
 
-def _is_invalid(statement: Statement) -> bool:
+def _is_invalid_view(statement: Statement) -> bool:
     """Return whether the statement is an invalid view, which a dump holds only as a comment."""
     return statement.tokens[0].startswith(b"--")
 
 
-def _omit(statement: Statement) -> None:
+def _make_no_op(statement: Statement) -> None:
     """Turn the statement into a no-op of as many lines, so that line numbers in errors stay correct."""
     end = statement.end
     lines = b"\n" * b"".join(statement.tokens[:end]).count(b"\n")
-    statement.tokens[:end] = [lines if _is_invalid(statement) else b"DO 0" + lines]
+    statement.tokens[:end] = [lines if _is_invalid_view(statement) else b"DO 0" + lines]
 
 
 def _joined(parts: Iterable[Statement]) -> bytes:
@@ -43,7 +43,7 @@ def without(text: bytes, titles: Collection[Title]) -> bytes:
     for statement in rest:
         # mysqldump spreads a view over several comments, which cannot be cut apart
         if statement.title() in titles and not statement.tokens[0].startswith(b"/*"):
-            _omit(statement)
+            _make_no_op(statement)
     return _joined([head, *rest])
 
 
@@ -98,7 +98,7 @@ def triggers_on(programs: bytes, tables: Mapping[str, str]) -> bytes:
         if index is not None and table in tables and (table.isascii() or statement.codec == "utf-8"):
             statement.tokens[index] = identifier(tables[table]).encode()
         else:
-            _omit(statement)
+            _make_no_op(statement)
     return _joined([head, *rest])
 
 
@@ -114,7 +114,7 @@ def only_triggers(programs: bytes, names: Collection[str]) -> bytes:
     for statement in rest:
         kind, name = statement.title()
         if kind != "trigger" or name not in names:
-            _omit(statement)
+            _make_no_op(statement)
     units = scan([_joined([head, *rest])])
     return b"".join(b"\n" if unit.data.startswith(b"ALTER DATABASE ") else unit.data for unit in units)
 
@@ -128,7 +128,7 @@ def replacing_triggers(programs: bytes) -> bytes:
     for statement in rest:
         if statement.title()[0] == "trigger":
             statement.tokens[0] = b"CREATE OR REPLACE DEFINER="
-            condition = statement.code()[3:6]
+            condition = statement.code()[3:6]  # the three words after CREATE, the definer and TRIGGER
             if [statement.tokens[at].upper() for at in condition] == [b"IF", b"NOT", b"EXISTS"]:
                 del statement.tokens[condition[0] : condition[-1] + 1]
     return _joined([head, *rest])

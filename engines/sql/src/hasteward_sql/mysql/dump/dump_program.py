@@ -29,9 +29,9 @@ _URL_BYTES = 800
 #: half of the bytes that Linux allows for arguments
 _ARGUMENT_BYTES = 1024 * 1024
 #: what the kernel needs for each argument besides its text
-_POINTER = 9
+_ARGUMENT_OVERHEAD = 9
 #: Runs "$@" with more arguments from the first line of standard input. The other lines are the option file.
-_MORE_WORDS = 'IFS= read -r w; eval "exec \\"\\$@\\" $(printf %b "$w")"'
+_ARGUMENTS_FROM_STDIN = 'IFS= read -r w; eval "exec \\"\\$@\\" $(printf %b "$w")"'
 _NOT_PLAIN = re.compile(rb"[^ -\[\]-~]")
 
 
@@ -44,7 +44,7 @@ def dump_command(server: Server, options: Sequence[str]) -> tuple[list[str], str
     if len(words) <= _URL_BYTES:
         return server.dump_words(options), server.feed
     line = as_line(shlex.join(options))
-    return ["sh", "-c", _MORE_WORDS, "sh", *server.dump_words([])], f"{line}\n{server.feed}"
+    return ["sh", "-c", _ARGUMENTS_FROM_STDIN, "sh", *server.dump_words([])], f"{line}\n{server.feed}"
 
 
 def as_line(text: str) -> str:
@@ -58,9 +58,9 @@ def as_line(text: str) -> str:
 def fits_command_line(options: Iterable[str]) -> bool:
     """Return whether the options are safely within the kernel's limit for a command line.
 
-    Each argument also costs `_POINTER` bytes, for its pointer and its closing NUL.
+    Each argument also costs `_ARGUMENT_OVERHEAD` bytes, for its pointer and its closing NUL.
     """
-    return sum(len(option.encode()) + _POINTER for option in options) <= _ARGUMENT_BYTES
+    return sum(len(option.encode()) + _ARGUMENT_OVERHEAD for option in options) <= _ARGUMENT_BYTES
 
 
 def _common_options(server: Server) -> list[str]:
@@ -224,8 +224,10 @@ def rounded_columns(
     """
     tables = {schema.name: schema.tables for schema in schemas}
     names = ", ".join(map(as_hex, ("TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME")))
-    kind = "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
-    sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {kind}"  # noqa: S608 - words of ours
+    is_plain_float = (
+        "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
+    )
+    sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {is_plain_float}"  # noqa: S608 - words of ours
     columns: dict[str, list[str]] = {}
     for schema, table, column in sorted(tuple(map(str, row)) for row in server.rows(context, sql)):
         if table in tables.get(schema, ()):

@@ -13,7 +13,7 @@ from hasteward_sql.mysql.dump.selection import matching_tables
 from hasteward_sql.mysql.facts.quoting import qualified
 
 #: MySQL says REPLICA and SOURCE since this version
-_RENAMED = (8, 0, 22)
+_SAYS_REPLICA_SINCE = (8, 0, 22)
 #: Needs no privilege. Slave_running and the heartbeat are those of the connection without a name; it has a
 #: heartbeat once it is configured. Slaves_running counts the SQL threads of named connections too.
 _MARIADB_STATE = """
@@ -48,6 +48,7 @@ def table_gaps(server: Server, saved: SavedSchema, patterns: Sequence[str]) -> I
         excluded.update(table for _, table in matching_tables([schema], pattern, unread=True))
 
     def gap(code: str, table: str, cause: str, remedy: str) -> Gap:
+        """Return the report that `table` is missing from the backup, or is not saved reliably."""
         subject = f"{name}.{table}"
         hint = or_without_rows(remedy, name, table)
         missing = table in schema.unread
@@ -67,10 +68,10 @@ def table_gaps(server: Server, saved: SavedSchema, patterns: Sequence[str]) -> I
 
 
 def report_staleness(context: EngineContext, server: Server) -> None:
-    """Emit a gap if the server is a replica that does not follow its source."""
+    """Report that the backup may lack recent data (a gap), if the server is a stopped or lagging replica."""
     if server.flavour is Flavour.MARIADB:
         replicas = "ALL SLAVES"
-    elif server.release >= _RENAMED:
+    elif server.release >= _SAYS_REPLICA_SINCE:
         replicas = "REPLICA"
     else:
         replicas = "SLAVE"

@@ -36,7 +36,7 @@ from hasteward_sql.mysql.facts.scanner import (
 _TITLE = re.compile(
     rb"(Table structure for table|Dumping data for table|Sequence structure for) (%b)$" % NAME
 )
-_WORDS: Final = {b"T": "table", b"D": "rows of table", b"S": "sequence"}
+_KIND_BY_FIRST_LETTER: Final = {b"T": "table", b"D": "rows of table", b"S": "sequence"}
 
 _SETVAL = re.compile(rb"(?:DO|SELECT) SETVAL\((%b)(.*)" % NAME)
 _HISTORY = b"system_versioning_insert_history=1"
@@ -57,7 +57,7 @@ _LAST_RUN = re.compile(
     rb" (?:AT|ENDS) '(?P<date>\d{4}-\d\d-\d\d)[^']*' ON COMPLETION (?:NOT )?PRESERVE (?P<status>\w+)"
 )
 #: more than any time zone is ahead
-_ZONES = timedelta(days=1)
+_TIME_ZONE_MARGIN = timedelta(days=1)
 
 #: the schema of a table, a sequence or a function in a view
 _SCHEMA_IN_VIEW = re.compile(rb"(?:from |join |val\()\(*(%b)\.|(%b)\.%b\(" % (NAME, NAME, NAME))
@@ -103,20 +103,24 @@ class DumpInventory(LineInventory):
         self._user = user
         self._digests = digests
         self._zone_known = zone_known
-        self._ended = f"{now + _ZONES:%Y-%m-%d}".encode() if now else b""
+        #: an event whose last run is on or before this date may have ended
+        self._event_cutoff_date = f"{now + _TIME_ZONE_MARGIN:%Y-%m-%d}".encode() if now else b""
         self._schema = ""
+        #: the schemas that exist after a restore: the system's, and the dump's so far
         self._schemas = set(SYSTEM)
         self._has_marked_views = False
         self._definitions: dict[str, Definition] = {}
         self._scanner = Scanner()
         #: the tables of the schema that is being read; None before its tables
         self._table_names: list[str] | None = None
-        self._stray = StrayViews()
+        #: views that were created during the backup, and so were dumped among the tables
+        self._stray_views = StrayViews()
+        #: the current table's columns, whether its rows include their history, and their digest
         self._columns = Columns()
-        self._history = False
-        self._rows: RowHasher | None = None
+        self._rows_have_history = False
+        self._row_hasher: RowHasher | None = None
         #: the head of the last INSERT; further INSERTs into its table have the same head
-        self._head = b""
+        self._insert_head = b""
         #: a section that is read as a whole, and the function that reads it
         self._buffer = bytearray()
         self._parse_buffer: Callable[[bytes], object] = ignored
@@ -138,10 +142,10 @@ class DumpInventory(LineInventory):
         match kind:
             case "tables":
                 self._schemas.add(name)
-                self._rows = None
-                self._head = b""
+                self._row_hasher = None
+                self._insert_head = b""
                 self._table_names = []
-                self._stray = StrayViews()
+                self._stray_views = StrayViews()
                 return self._scan_tables
             case "header":
                 return ignored
@@ -190,20 +194,25 @@ class DumpInventory(LineInventory):
         return b""
 
     def _add_unit(self, unit: Unit) -> None:
-        """Add a unit of the dump to the inventory: rows, the head of an INSERT, a CREATE or a SETVAL."""
-        if unit.kind is UnitKind.ROWS and self._rows is not None:
-            self._rows.add(unit.data)
-        elif unit.kind is UnitKind.INSERT and unit.data != self._head:
-            table, listed = insert_target(unit)
+        """Add the next piece of a tables section to the digest of the table or sequence that it concerns.
+
+        A piece is some rows, the ``INSERT INTO ... VALUES`` before them, a CREATE, or another statement.
+        """
+        if unit.kind is UnitKind.ROWS and self._row_hasher is not None:
+            self._row_hasher.add(unit.data)
+        elif unit.kind is UnitKind.INSERT and unit.data != self._insert_head:
+            table, listed_columns = insert_target(unit)
             entry = self._named(self._label("rows of table", table))
-            self._rows = RowHasher(entry, self._columns, listed, history=self._history)
-            self._head = unit.data
+            self._row_hasher = RowHasher(
+                entry, self._columns, listed_columns, history=self._rows_have_history
+            )
+            self._insert_head = unit.data
         elif definition := created_table(unit):
             kind, name = definition
             self._add_definition(kind, name, unit.data)
         elif unit.kind is UnitKind.STATEMENT:
-            self._stray.take(unit)
-            self._history |= _HISTORY in unit.data
+            self._stray_views.take(unit)
+            self._rows_have_history |= _HISTORY in unit.data
             if setval := _SETVAL.match(unit.data):
                 self._named(self._label("sequence", unquoted(setval[1]))).digest += hash(setval[2])
 
@@ -217,8 +226,8 @@ class DumpInventory(LineInventory):
             self._table_names.append(name)
         self._named(self._label("rows of table", name)).rows = 0
         self._columns = Columns.of(sql, zone_known=self._zone_known)
-        self._history = False
-        self._head = b""
+        self._rows_have_history = False
+        self._insert_head = b""
 
     def _add_programs(self, text: bytes) -> None:
         """Add each stored program, with a digest of its SQL, its settings and a trigger's firing order.
@@ -239,7 +248,7 @@ class DumpInventory(LineInventory):
                 firing_order = trigger_counts[occasion]
             compared = sql
             last_run = _LAST_RUN.search(sql) if kind == "event" else None
-            if last_run and last_run["date"] <= self._ended:
+            if last_run and last_run["date"] <= self._event_cutoff_date:
                 program.sure = False
                 # A server may disable such an event when it creates it, so the status is not compared.
                 compared = sql[: last_run.start("status")] + sql[last_run.end("status") :]
@@ -252,7 +261,7 @@ class DumpInventory(LineInventory):
     def _add_views(self, text: bytes) -> None:
         """Add the views of the current schema. An invalid view may be missing after a restore."""
         # Stray views were created during the backup, and so were dumped among the tables.
-        for name, sql in (self._stray.found | view_statements_in(text)).items():
+        for name, sql in (self._stray_views.found | view_statements_in(text)).items():
             self._define("VIEW", name, sql)
         for name in invalid_views_in(text):
             self._define("VIEW", name, b"")
@@ -267,11 +276,13 @@ class DumpInventory(LineInventory):
             return
         self._has_marked_views = True
         views = {label: view for label, view in self._definitions.items() if view.kind == "VIEW"}
-        lost = [label for label, view in views.items() if _schemas_used_by(view) - self._schemas]
-        for label in lost:  # it grows meanwhile
+        uncertain = [label for label, view in views.items() if _schemas_used_by(view) - self._schemas]
+        for label in uncertain:  # Views built on this view are appended, and visited in turn.
             self._named(label).sure = False
             name = identifier(views[label].name).encode()
-            lost += [other for other, view in views.items() if name in view.sql and other not in lost]
+            uncertain += [
+                other for other, view in views.items() if name in view.sql and other not in uncertain
+            ]
 
     def _add_grants(self, text: bytes) -> None:
         """Add grants to the current account's digest, whatever the order of privileges, columns and roles.
@@ -323,4 +334,7 @@ def title(line: bytes) -> str:
     For example, "Dumping data for table `orders`" gives "rows of table orders".
     """
     heading = _TITLE.match(line)
-    return f"{_WORDS[heading[1][:1]]} {unquoted(heading[2])}" if heading else ""
+    if heading is None:
+        return ""
+    phrase, name = heading.group(1, 2)
+    return f"{_KIND_BY_FIRST_LETTER[phrase[:1]]} {unquoted(name)}"

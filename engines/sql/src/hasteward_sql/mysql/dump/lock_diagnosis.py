@@ -22,7 +22,7 @@ _SESSIONS = (
     " FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {} TIME DESC LIMIT 5"
 )
 #: queries for the ids of the sessions that hold a lock on a table
-_HOLDERS = (
+_LOCK_HOLDER_QUERIES = (
     "SELECT THREAD_ID FROM information_schema.METADATA_LOCK_INFO WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
     (
         "SELECT PROCESSLIST_ID FROM performance_schema.metadata_locks JOIN performance_schema.threads"
@@ -31,7 +31,7 @@ _HOLDERS = (
     ),
 )
 #: sessions of clients; first those in a transaction, those that change a table, and those in the schema
-_LIKELY = (
+_LIKELY_HOLDERS_FIRST = (
     "COMMAND IN ('Query', 'Sleep', 'Execute') AND USER <> 'system user' ORDER BY"
     " ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)"
     " OR IFNULL(INFO, '') REGEXP '^ *(ALTER|DROP|RENAME|TRUNCATE|OPTIMIZE|LOCK)' DESC, DB <=> BINARY {} DESC,"
@@ -64,7 +64,7 @@ def _lock_error(context: EngineContext, server: Server) -> HastewardError | None
     if locked is None:
         return None
     waited = f"the dump waited in vain for a lock on table {'.'.join(locked)} in {server.where}"
-    for query in _HOLDERS:
+    for query in _LOCK_HOLDER_QUERIES:  # Each needs a plugin or privilege that may be missing.
         with contextlib.suppress(RunFailed):
             ids = query.format(*map(text_literal, locked))
             if rows := server.rows(context, _SESSIONS.format(f"ID IN ({ids}) ORDER BY")):
@@ -73,20 +73,25 @@ def _lock_error(context: EngineContext, server: Server) -> HastewardError | None
                     hint=f"run it again when that has ended; in the server, KILL {rows[0][0]} ends it",
                     code="dump.locked",
                 )
-    if not any(re.match(r"GRANT .*(ALL PRIVILEGES|PROCESS).* ON \*\.\*", grant) for grant in server.grants):
-        who = ""
-        how = f"GRANT PROCESS ON *.* to {server.user}, and this message names the session"
+    sees_all_sessions = any(
+        re.match(r"GRANT .*(ALL PRIVILEGES|PROCESS).* ON \*\.\*", grant) for grant in server.grants
+    )
+    if not sees_all_sessions:
+        suspects = ""
+        advice = f"GRANT PROCESS ON *.* to {server.user}, and this message names the session"
     else:
-        rows = server.rows(context, _SESSIONS.format(_LIKELY.format(text_literal(locked[0]))))
-        who = (
+        rows = server.rows(context, _SESSIONS.format(_LIKELY_HOLDERS_FIRST.format(text_literal(locked[0]))))
+        suspects = (
             f"; the server does not tell who holds it, but it may be {_describe_sessions(rows)}"
             if rows
             else ""
         )
-        how = "with performance_schema=ON, this message names the session"
+        advice = "with performance_schema=ON, this message names the session"
         if server.flavour is Flavour.MARIADB:
-            how = "after INSTALL SONAME 'metadata_lock_info' in the server, this message names the session"
-    return RunFailed(waited + who, hint=f"run it again when the lock is released; {how}", code="dump.locked")
+            advice = "after INSTALL SONAME 'metadata_lock_info' in the server, this message names the session"
+    return RunFailed(
+        waited + suspects, hint=f"run it again when the lock is released; {advice}", code="dump.locked"
+    )
 
 
 def _locked_table(context: EngineContext, server: Server) -> tuple[str, str] | None:

@@ -62,19 +62,19 @@ def dump(
     the schemas to dump, and `flag_incomplete` with the schemas that a restore has left incomplete.
     """
     selection = selection or Selection()
-    with naming_locks(context, server), locked(context, server, reading=True) as held:
-        check_backup_privileges(held, server, selection)
-        check_program(held, server)
-        source = read_source(held, server, selection)
-        warn_of_selection(held, server, source.available, selection)
-        if not held.approve(_plan(cluster, server, source)):
+    with naming_locks(context, server), locked(context, server, reading=True) as locked_context:
+        check_backup_privileges(locked_context, server, selection)
+        check_program(locked_context, server)
+        source = read_source(locked_context, server, selection)
+        warn_of_selection(locked_context, server, source.available, selection)
+        if not locked_context.approve(_plan(cluster, server, source)):
             return DumpProof(server.where, server.version, (), planned_only=True)
         if announce:
             announce(list(source.schemas))
-        proof = _write(held, server, sink, source, flag_incomplete, binlog_lock=binlog_lock)
+        proof = _write(locked_context, server, sink, source, flag_incomplete, binlog_lock=binlog_lock)
         # The context differs only if the server's lock was taken. Check that it was held to the end.
-        if held is not context:
-            held.check_lease()
+        if locked_context is not context:
+            locked_context.check_lease()
         return proof
 
 
@@ -175,6 +175,7 @@ def _report_gaps(
 def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> Catalog:
     """Return the engine's part of the manifest for a finished dump."""
     accounts = attempts.opening.accounts
+    # Foreign keys between schemas: as of each schema's dump, then those of the schemas that were not dumped.
     crossings: list[CrossSchemaKey] = []
     for saved in attempts.saved.values():
         crossings += saved.crossings
@@ -226,7 +227,7 @@ def _schema_entry(server: Server, saved: SavedSchema) -> SchemaEntry:
         entry["triggered"] = sorted(set(schema.trigger_tables.values()))
     if schema.loading:
         entry["incomplete"] = True
-    if saved.spans:
+    if saved.spans:  # the byte offsets of the tables within the schema's section
         entry["head"] = saved.spans["head"]
         entry["spans"] = saved.spans["spans"]
     return entry

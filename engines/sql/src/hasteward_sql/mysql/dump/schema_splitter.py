@@ -29,7 +29,7 @@ from hasteward_sql.mysql.facts.table_offsets import SpanRecorder
 
 END_MARKER = b"-- Dump completed"
 _FIRST_SCHEMA = re.compile(rb"    Database: .*(?=\n-- -{20})", re.DOTALL)
-_SAVED = re.compile(rb"(/\*M?!\d+) SET @OLD_(\w+)=@@")
+_SAVED_VARIABLE = re.compile(rb"(/\*M?!\d+) SET @OLD_(\w+)=@@")
 #: readers find the end of the last table by these
 _FIRST_IN_FOOTER = (b"TIME_ZONE", b"SQL_MODE")
 _FOOTER_START = re.compile(rb"/\*!\d+ SET (?:%b)=@OLD_" % b"|".join(_FIRST_IN_FOOTER))
@@ -47,38 +47,43 @@ class SchemaSplitter:
     def __init__(self) -> None:
         #: the comments that belong to no table, in which the dump program reports the binary log
         self.remarks = bytearray()
+        #: what precedes the first schema, mostly SET statements; it is repeated for each schema
         self._header: list[Unit] = []
-        self._seen: set[str] = set()
+        self._seen_schemas: set[str] = set()
+        #: the schema that is being read; "" before the first and after the last
         self._schema = ""
+        #: whether the last heading announced a table or its rows, rather than a view
         self._in_table = False
-        self._ended = False
+        #: whether the last unit was the comment "Dump completed"
+        self._at_end_marker = False
 
     def split(self, units: Iterable[Unit]) -> Iterator[tuple[str, Unit]]:
-        """Yield the units to store, each with its schema: the tables, with a header and footer per schema.
+        """Yield the pieces (units) of the dump to store, each with the name of its schema.
 
-        The header is what precedes the first schema. Comments that are no headings go to `remarks`, because
-        they may hold the binary log position. Views are dropped, because they have their own section.
+        Each schema gets its tables, a footer, and a copy of the header that precedes the first schema.
+        Comments that are no headings go to `remarks`, because they may hold the binary log position. Views
+        are dropped, because they have their own section.
         """
         for unit in units:
-            words, name = heading(unit) or ("", "")
+            heading_text, name = heading(unit) or ("", "")
             is_comment = unit.kind is UnitKind.COMMENT
             is_footer = unit.kind is UnitKind.STATEMENT and _FOOTER_START.match(unit.data)
-            if words == "Current Database:" or is_footer:
+            if heading_text == "Current Database:" or is_footer:
                 yield from self._switch_schema(name)
-            elif words:
-                self._in_table = words in TABLE_HEADINGS
-            self._ended = is_comment and END_MARKER in unit.data
-            if not self._seen and (not is_comment or b"\n-- Server version" in unit.data):
+            elif heading_text:
+                self._in_table = heading_text in TABLE_HEADINGS
+            self._at_end_marker = is_comment and END_MARKER in unit.data
+            if not self._seen_schemas and (not is_comment or b"\n-- Server version" in unit.data):
                 # Every schema gets this header, so it must not name the first schema.
                 self._header.append(unit._replace(data=_FIRST_SCHEMA.sub(b"", unit.data)))
-            elif is_comment and not words and unit.data.strip():
+            elif is_comment and not heading_text and unit.data.strip():
                 self.remarks += unit.data
             elif self._in_table:
                 yield self._schema, unit
 
     def require_end(self, what: str) -> None:
         """Raise Unproven unless the dump program has written its last line."""
-        if self._schema or not self._ended:
+        if self._schema or not self._at_end_marker:
             raise Unproven(f"{what} does not end with {END_MARKER.decode()!r}", code="proof.end_marker")
 
     def _switch_schema(self, name: str) -> Iterator[tuple[str, Unit]]:
@@ -89,15 +94,15 @@ class SchemaSplitter:
         if self._schema:
             yield from ((self._schema, unit) for unit in scan([self._footer()]))
         # after a view, the dump program goes through all schemas a second time
-        self._schema = "" if name in self._seen else name
+        self._schema = "" if name in self._seen_schemas else name
         self._in_table = False
-        self._seen.add(name)
+        self._seen_schemas.add(name)
         if self._schema:
             yield from ((name, unit) for unit in self._header)
 
     def _footer(self) -> bytes:
         """Return a footer that restores each variable saved in the header, and ends with the end marker."""
-        matches = [_SAVED.match(unit.data) for unit in self._header]
+        matches = [_SAVED_VARIABLE.match(unit.data) for unit in self._header]
         saved = [match.groups() for match in matches if match]
         # TIME_ZONE and SQL_MODE come first, because readers find the end of the last table by them.
         saved.sort(key=lambda setting: setting[1] not in _FIRST_IN_FOOTER)
@@ -115,10 +120,14 @@ class DumpedTables:
     versioned: list[str] = field(default_factory=list)
     #: tables that were altered between their definition and their rows, if the rows name their columns
     torn: list[str] = field(default_factory=list)
+    #: the column and key clauses of the last CREATE TABLE, until its first INSERT is checked
     _clauses: list[bytes] = field(default_factory=list)
 
     def take(self, unit: Unit) -> None:
-        """Record the table that `unit` creates, or check a table's first INSERT against its columns."""
+        """Record the table that the next piece of the dump creates, or check a table's first INSERT.
+
+        An INSERT that names a column which the CREATE TABLE lacks marks the table as `torn`.
+        """
         self.spans.take(unit)
         if table := created_table(unit):
             self._add_table(table, unit.data)

@@ -147,6 +147,7 @@ class DumpStream:
     splitter: SchemaSplitter = field(default_factory=SchemaSplitter)
     #: For each schema that is not written yet: its tables without rows, its programs and its views.
     _prefetched: dict[str, list[bytes]] = field(default_factory=dict)
+    #: the open tables section of `current`, and the function that appends to it
     _section: ExitStack = field(default_factory=ExitStack)
     _write: Callable[[bytes], None] = field(init=False)
 
@@ -173,14 +174,14 @@ class DumpStream:
 
         with self._section:
             proof = search.download(argv, receive, what=what, feed=feed) if search else None
-            if proof is None:
+            if proof is None:  # Nothing is written yet: there was no search, or it found no position.
                 proof = download(
                     context, server.place, argv, receive, what=what, algorithm=server.algorithm, feed=feed
                 )
             self._distribute(scanner.end())
             self.splitter.require_end(what)
             self._end_schema()
-        if self._prefetched:
+        if self._prefetched:  # Each schema that the dump contained has been removed from it.
             raise Unproven(f"{what} lacks {some_of(list(self._prefetched))}", code="proof.gap")
         text = f"tables {some_of(names)}: {proof.length} bytes, digest compared"
         context.reporter.emit(StepDone("dump", text))
@@ -204,7 +205,7 @@ class DumpStream:
         self._prefetched[schema.name] = [zlib.compress(text, level=1) for text in (rowless, programs, views)]
 
     def _distribute(self, units: Iterable[Unit]) -> None:
-        """Write each unit to the section of its schema, and switch sections when a new schema begins."""
+        """Write each piece of the dump to its schema's section; switch sections when a schema begins."""
         for name, group in groupby(self.splitter.split(units), itemgetter(0)):
             if name not in self.dumped:
                 self._end_schema()

@@ -33,10 +33,10 @@ def select_schemas(
     matched: set[tuple[str, str]] = set()
     for pattern in selection.exclude_table_data:
         matched |= matching_tables(chosen, pattern)
-    empty: dict[str, list[str]] = {}
+    without_rows: dict[str, list[str]] = {}
     for schema, table in sorted(matched):
-        empty.setdefault(schema, []).append(table)
-    return chosen, empty
+        without_rows.setdefault(schema, []).append(table)
+    return chosen, without_rows
 
 
 def warn_of_selection(
@@ -44,7 +44,7 @@ def warn_of_selection(
 ) -> None:
     """Warn of exclusions that match nothing, and of foreign keys to rows that are left out."""
     names = [schema.name for schema in schemas]
-    chosen, empty = select_schemas(schemas, selection)
+    chosen, without_rows = select_schemas(schemas, selection)
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
     for pattern in selection.exclude_table_data:
         if not matching_tables(chosen, pattern, unread=True):
@@ -52,7 +52,7 @@ def warn_of_selection(
     for option in unmatched:
         context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
     if selection:
-        _warn_of_keys(context, server, [schema.name for schema in chosen], empty)
+        _warn_of_keys(context, server, [schema.name for schema in chosen], without_rows)
 
 
 def matching_tables(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:
@@ -85,7 +85,10 @@ def _matches_table(pattern: str, schema: str, table: str) -> bool:
 def _warn_of_keys(
     context: EngineContext, server: Server, chosen: Sequence[str], empty: Mapping[str, Sequence[str]]
 ) -> None:
-    """Warn of each foreign key from a table whose rows are dumped to a table whose rows are not."""
+    """Warn of each foreign key from a table whose rows are dumped to a table whose rows are not.
+
+    `chosen` names the dumped schemas. `empty` has the tables whose rows are left out, by schema.
+    """
 
     def dumps_rows(schema: str, table: str) -> bool:
         return schema in chosen and table not in empty.get(schema, ())

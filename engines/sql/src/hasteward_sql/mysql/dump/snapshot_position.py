@@ -30,8 +30,8 @@ BUSY = (
 )
 _STILL_BUSY = "the server committed during every start of the dump, even with --binlog-lock; back up again"
 #: the limits of one round of starts
-_STARTS = 20
-_ROUND = timedelta(seconds=4)
+_STARTS_PER_ROUND = 20
+_ROUND_DURATION = timedelta(seconds=4)
 #: runs the commands in the first line of its input, and then the dump program
 _PROBE_FIRST = 'trap : TERM; IFS= read -r w; eval "$(printf %b "$w")" && exec "$@"'
 _COMMITTING = (
@@ -53,9 +53,11 @@ class SnapshotSearch:
 
     context: EngineContext
     server: Server
+    #: whether writes may be paused briefly (--binlog-lock)
     may_lock: bool = False
     end: LogEnd | None = None
     reason: str = BUSY
+    #: the search's own SQL sessions; closing them ends a pause of writes
     _sessions: ExitStack = field(default_factory=ExitStack)
 
     def download(
@@ -70,8 +72,8 @@ class SnapshotSearch:
             for pause in (False, self.may_lock):
                 with self._sessions:
                     control = self._open_sessions(pause=pause)
-                    deadline = self.context.clock.now() + _ROUND
-                    for _ in range(_STARTS):
+                    deadline = self.context.clock.now() + _ROUND_DURATION
+                    for _ in range(_STARTS_PER_ROUND):
                         with suppress(_UnprovenStartError):
                             return self._attempt_dump(control, argv, write, what=what, feed=feed)
                         if self.context.clock.now() > deadline:
@@ -97,7 +99,7 @@ class SnapshotSearch:
         if missing := missing_privileges(server):
             self.reason = f"the server is busy, and --binlog-lock needs: {grant_sql(server, missing)}"
             return control
-        self.reason = _STILL_BUSY
+        self.reason = _STILL_BUSY  # reported only if the attempts during the pause fail too
         text = f"the server is busy, so writes wait for at most {PAUSE_SECONDS} seconds (--binlog-lock)"
         context.reporter.emit(StepDone("dump", text))
         self._sessions.enter_context(paused_writes(context, server, control))

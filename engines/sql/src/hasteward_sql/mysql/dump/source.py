@@ -33,7 +33,7 @@ from hasteward_sql.mysql.dump.selection import select_schemas
 class DumpSource:
     """The state of a server that a dump is planned from."""
 
-    #: These are read first. As long as they stay the same, the other fields are up to date.
+    #: Checksums of all definitions, read first. While they stay the same, the other fields are up to date.
     stamps: Mapping[str, Stamps]
     selection: Selection
     #: all user schemas
@@ -44,8 +44,11 @@ class DumpSource:
     empty: Mapping[str, list[str]]
     #: the schemas whose system-versioned tables are dumped without their history
     without_history: set[str]
+    #: the foreign keys from one schema into another
     crossings: Sequence[CrossSchemaKey]
+    #: by schema, what restores have recorded in its marker table
     marks: Mapping[str, Mapping[str, bytes]]
+    #: which schemas depend on which, for the order of the dump
     uses: SchemaDependencies
 
     @property
@@ -69,13 +72,13 @@ class DumpSource:
 
 def read_source(context: EngineContext, server: Server, selection: Selection) -> DumpSource:
     """Read the schemas to dump. Raise Refused if the server is empty, is half restored, or hides objects."""
-    stamps = read_stamps(context, server)
-    all_schemas, crossings = read_all(context, server)
+    definition_checksums = read_stamps(context, server)
+    all_schemas, cross_schema_keys = read_all(context, server)
     marks = read_all_marks(context, server, all_schemas)
     _refuse_half_swapped(marks)
     # A killed restore may have left a table in a live schema under one of these temporary names.
     parked = [parked_name(name) for name in marks if name.startswith(NEW_PREFIX)]
-    crossings = [key for key in crossings if key.table not in parked]
+    cross_schema_keys = [key for key in cross_schema_keys if key.table not in parked]
     available = [without_parked(schema, parked) for name, schema in all_schemas.items() if not is_ours(name)]
     if not available:
         raise Refused(
@@ -83,22 +86,22 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
             hint="check that this is the right server and that its volume is mounted",
             code="dump.empty",
         )
-    schemas, empty = select_schemas(available, selection)
+    schemas, without_rows = select_schemas(available, selection)
     check_ignored(server, schemas)
     check_routines(context, server, schemas)
     by_name = {schema.name: schema for schema in schemas}
     current_only = without_history(context, server, schemas)
-    uses = read_schema_dependencies(context, server, by_name)
+    dependencies = read_schema_dependencies(context, server, by_name)
     return DumpSource(
-        stamps=stamps,
+        stamps=definition_checksums,
         selection=selection,
         available=available,
         schemas=by_name,
-        empty=empty,
+        empty=without_rows,
         without_history=current_only,
-        crossings=crossings,
+        crossings=cross_schema_keys,
         marks=marks,
-        uses=uses,
+        uses=dependencies,
     )
 
 
@@ -124,7 +127,11 @@ def why_separately(server: Server, source: DumpSource) -> str:
 
 
 def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
-    """Raise Refused while a restore is half done, because a backup would hold a state that never existed."""
+    """Raise Refused while a restore is half done, because a backup would hold a state that never existed.
+
+    `marks` has the progress that restores have recorded in each schema's marker table. The message says where
+    the swap stopped: within a table's rows, a table or a schema, or between two schemas.
+    """
     kept, loading = kept_and_loading(marks)
     run = interrupted_run(kept, loading)
     half_done = [entry for entry in kept if entry.half]

@@ -28,7 +28,7 @@ from hasteward_sql.mysql.restore.counters.number_feeds import (
 )
 
 _BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32}
-_SEQUENCE = "next_not_cached_value, minimum_value, maximum_value, increment, cache_size, cycle_option"
+_SEQUENCE_COLUMNS = "next_not_cached_value, minimum_value, maximum_value, increment, cache_size, cycle_option"
 #: since this version, MySQL answers from statistics that may be a day old
 _CACHES_STATISTICS = (8,)
 
@@ -77,6 +77,7 @@ class NumberCounter:
     """
 
     place: NumberPlace
+    #: a link to each column that holds numbers from this counter
     feeds: Sequence[NumberFeed]
     upcoming: int
     last: int
@@ -92,11 +93,13 @@ class CounterCatalog:
     """Reads the catalog as it will be when `arrivals` are live."""
 
     def __init__(self, context: EngineContext, server: Server, arrivals: Arrivals) -> None:
+        """Prepare to read the counters of `server`. `arrivals` has the tables that a restore puts live."""
         self._context = context
         self._server = server
-        self._arrivals = arrivals
-        self._locations = arrivals.locations()
-        self._live_names = {location: name for name, location in self._locations.items()}
+        self._restore = arrivals
+        #: each table's current name by its name after the restore, and the reverse
+        self._current_names = arrivals.locations()
+        self._live_names = {location: name for name, location in self._current_names.items()}
 
     def counters(self) -> list[NumberCounter]:
         """Return the counters to check: those that are restored, or whose numbers a restored column holds.
@@ -104,22 +107,25 @@ class CounterCatalog:
         A feed says that a column gets its numbers from a counter or from another column: by a default, a
         foreign key or a trigger. Each counter comes with the feeds that it must be compared with.
         """
-        limits, default_feeds = self._read_numbered_columns()
+        auto_increment_limits, default_feeds = self._read_numbered_columns()
         sequences = [
             NumberPlace(name)
-            for name, (schema, table) in self._locations.items()
-            if table in self._arrivals.schemas[schema].sequences
+            for name, (schema, table) in self._current_names.items()
+            if table in self._restore.schemas[schema].sequences
         ]
-        if not limits and not sequences:
+        if not auto_increment_limits and not sequences:
             return []
-        feeds = [*self._arrivals.feeds, *default_feeds, *self._key_feeds(), *self._trigger_feeds()]
-        graph = by_origin(map(self._with_live_names, feeds))
-        fed = {}
-        for place in (*limits, *sequences):
-            affected = [feed for feed in reached_from(place, graph) if self._is_affected(feed)]
+        feeds = [*self._restore.feeds, *default_feeds, *self._key_feeds(), *self._trigger_feeds()]
+        feeds_by_origin = by_origin(map(self._with_live_names, feeds))
+        feeds_by_counter = {}
+        for counter in (*auto_increment_limits, *sequences):
+            affected = [feed for feed in reached_from(counter, feeds_by_origin) if self._is_affected(feed)]
             if affected:
-                fed[place] = [self._with_column_name(feed) for feed in affected]
-        return [*self._auto_increments(fed, limits), *self._sequences(fed)]
+                feeds_by_counter[counter] = [self._with_column_name(feed) for feed in affected]
+        return [
+            *self._auto_increments(feeds_by_counter, auto_increment_limits),
+            *self._sequences(feeds_by_counter),
+        ]
 
     def _read_numbered_columns(self) -> tuple[dict[NumberPlace, int], list[NumberFeed]]:
         """Read the columns that get their numbers from a counter.
@@ -131,7 +137,9 @@ class CounterCatalog:
         feeds: list[NumberFeed] = []
         columns = ("COLUMN_NAME", "COLUMN_DEFAULT", "EXTRA", "DATA_TYPE", "COLUMN_TYPE")
         condition = "(EXTRA LIKE '%auto_increment%' OR COLUMN_DEFAULT LIKE '%nextval(%')"
-        for table, (name, default, extra, kind, declared) in self._rows("COLUMNS", columns, condition):
+        for table, (name, default, extra, kind, declared) in self._catalog_rows(
+            "COLUMNS", columns, condition
+        ):
             column = NumberPlace(table, name.lower())
             if "auto_increment" in extra:
                 sign_bits = 0 if "unsigned" in declared else 1
@@ -141,22 +149,22 @@ class CounterCatalog:
         return limits, feeds
 
     def _is_affected(self, feed: NumberFeed) -> bool:
-        """Return whether the restore could leave the feed's counter behind the numbers in its column.
+        """Return whether the restore could leave a counter behind the numbers in a column that it fills.
 
-        That can happen if the counter (`origin`) or the column (`holder`) is restored, and the column still
-        exists afterwards.
+        That can happen if the counter (`feed.origin`) or the column (`feed.holder`) is restored, and the
+        column still exists afterwards.
         """
-        if feed.holder.table not in self._locations:
+        if feed.holder.table not in self._current_names:
             return False
-        counter_arrives = feed.origin.table in self._arrivals.tables
-        holder_arrives = feed.holder.table in self._arrivals.tables
+        counter_is_restored = feed.origin.table in self._restore.tables
+        column_is_restored = feed.holder.table in self._restore.tables
         if feed.copied:
             # A trigger copies these numbers, as into an audit table, which may hold the ids of many tables.
             # So the column counts only if it stays live while the counter goes back to the backup.
-            return counter_arrives and not holder_arrives
-        return counter_arrives or holder_arrives
+            return counter_is_restored and not column_is_restored
+        return counter_is_restored or column_is_restored
 
-    def _rows(
+    def _catalog_rows(
         self, view: str, columns: Sequence[str], condition: str
     ) -> Iterator[tuple[TableName, list[str]]]:
         """Yield the rows of a view of information_schema, each with its table's name after the restore.
@@ -179,22 +187,35 @@ class CounterCatalog:
                 yield name, [value or "" for value in values]
 
     def _key_feeds(self) -> Iterator[NumberFeed]:
-        """Yield a feed for each foreign key column, which gets its numbers from the referenced column."""
+        """Yield a link (`NumberFeed`) from each referenced column to the foreign key column that uses it.
+
+        Child rows hold the parent's ids, so the parent's counter must not give these out again.
+        """
         parents = ("REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME", "REFERENCED_COLUMN_NAME")
-        rows = self._rows("KEY_COLUMN_USAGE", ("COLUMN_NAME", *parents), "REFERENCED_TABLE_NAME IS NOT NULL")
+        rows = self._catalog_rows(
+            "KEY_COLUMN_USAGE", ("COLUMN_NAME", *parents), "REFERENCED_TABLE_NAME IS NOT NULL"
+        )
         for table, (column, schema, parent, referenced) in rows:
             origin = NumberPlace((schema, parent), referenced.lower())
             yield NumberFeed(origin, NumberPlace(table, column.lower()))
 
     def _trigger_feeds(self) -> Iterator[NumberFeed]:
-        """Yield the feeds of the existing triggers that may take the next value of a sequence."""
-        if any(schema.triggers for schema in self._arrivals.schemas.values()):
-            drawing = "UPPER(ACTION_STATEMENT) LIKE '%NEXT%'"
-            for table, (body,) in self._rows("TRIGGERS", ["ACTION_STATEMENT"], drawing):
-                yield from feeds_of_trigger(table, body)
+        """Find the columns that the server's triggers fill from a sequence, as in ``NEW.id = NEXTVAL(s)``.
+
+        Yield a link (`NumberFeed`) from the source of the numbers to each column that such a trigger fills,
+        so that the sequence can be raised past the numbers in that column.
+        """
+        server_has_triggers = any(schema.triggers for schema in self._restore.schemas.values())
+        if not server_has_triggers:
+            return
+        may_use_sequence = "UPPER(ACTION_STATEMENT) LIKE '%NEXT%'"  # NEXTVAL or NEXT VALUE FOR
+        for table, (body,) in self._catalog_rows(
+            "TRIGGERS", ["ACTION_STATEMENT"], condition=may_use_sequence
+        ):
+            yield from feeds_of_trigger(table, body)
 
     def _with_live_names(self, feed: NumberFeed) -> NumberFeed:
-        """Return the feed with the names that its tables will have after the restore."""
+        """Return a link between a column and the source of its numbers, with post-restore table names."""
         return replace(feed, origin=self._live_place(feed.origin), holder=self._live_place(feed.holder))
 
     def _live_place(self, place: NumberPlace) -> NumberPlace:
@@ -205,15 +226,18 @@ class CounterCatalog:
         return replace(place, table=self._live_names.get(table, table))
 
     def _with_column_name(self, feed: NumberFeed) -> NumberFeed:
-        """Look up the name of the feed's column, if an INSERT without column names gave only its position."""
+        """Return `feed` with the name of the column that receives the numbers (`holder`) filled in.
+
+        A trigger's ``INSERT INTO t VALUES (...)`` gives only the position among the visible columns.
+        """
         if not feed.holder.position:
             return feed
-        schema, name = map(text_literal, self._locations[feed.holder.table])
+        schema, name = map(text_literal, self._current_names[feed.holder.table])
         condition = (
             f"TABLE_SCHEMA = {schema} AND TABLE_NAME = {name} AND EXTRA NOT LIKE '%INVISIBLE%'"
             f" ORDER BY ORDINAL_POSITION LIMIT {feed.holder.position - 1}, 1"
         )
-        for table, (column,) in self._rows("COLUMNS", ["COLUMN_NAME"], condition):
+        for table, (column,) in self._catalog_rows("COLUMNS", ["COLUMN_NAME"], condition):
             return replace(feed, holder=NumberPlace(table, column.lower()))
         return feed
 
@@ -228,23 +252,27 @@ class CounterCatalog:
         places = {place.table: place for place in fed if place.column}
         if not places:
             return
-        for table, (upcoming,) in self._rows("TABLES", ["AUTO_INCREMENT"], "TABLE_TYPE <> 'VIEW'"):
+        for table, (upcoming,) in self._catalog_rows("TABLES", ["AUTO_INCREMENT"], "TABLE_TYPE <> 'VIEW'"):
             if place := places.get(table):
                 # A stored value at the type's maximum is taken for a sentinel, and ignored: with its counter
                 # raised past that, the table would accept no more rows.
                 yield NumberCounter(place, fed[place], int(upcoming or 1), last=limits[place] - 1)
 
     def _sequences(self, fed: Mapping[NumberPlace, Sequence[NumberFeed]]) -> Iterator[NumberCounter]:
-        """Read the state of each sequence in `fed`, which maps counters to the columns that they feed."""
+        """Read the next value, limit, step and cache size of each sequence among the counters in `fed`.
+
+        `fed` maps counters to the columns that get their numbers. A counter with no column is a sequence.
+        """
         places = [place for place in fed if not place.column]
-        queries = [f"SELECT {_SEQUENCE} FROM {qualified(*self._locations[place.table])}" for place in places]
+        names = [qualified(*self._current_names[place.table]) for place in places]
+        queries = [f"SELECT {_SEQUENCE_COLUMNS} FROM {name}" for name in names]
         rows = []
         for batch in batches(queries):
             rows += self._server.table(self._context, "; ".join(batch))
         for place, row in zip(places, rows, strict=True):
             upcoming, lowest, highest, step, cache, cycles = map(int, row)
             # A sequence that is live already may still give out cached numbers before `upcoming`.
-            may_be_in_use = self._locations[place.table] == place.table
+            may_be_in_use = self._current_names[place.table] == place.table
             yield NumberCounter(
                 place,
                 fed[place],

@@ -16,7 +16,7 @@ from hasteward_sql.mysql.facts.quoting import encoded
 from hasteward_sql.mysql.facts.scanner import is_code, tokens, unquoted
 
 #: Functions that return one of their arguments, at most padded, and which arguments these are.
-_PASSING = {
+_RETURNED_ARGUMENTS = {
     "COALESCE": slice(None),
     "IFNULL": slice(None),
     "NVL": slice(None),
@@ -26,7 +26,7 @@ _PASSING = {
 }
 _ENDS_LIST = {";", ")", "AS", "FROM", "INTO", "WHERE", "ON"}
 _BEFORE_TABLE = {"INTO", "IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"}
-_SEPARATOR = re.compile(r"'.*\D'")
+_ENDS_IN_NON_DIGIT = re.compile(r"'.*\D'")
 
 Words = Sequence[str]
 
@@ -91,9 +91,9 @@ def feeds_of_programs(schema: str, programs: bytes) -> Iterator[NumberFeed]:
 
 
 def feeds_of_key(table: TableName, clause: str) -> Iterator[NumberFeed]:
-    """Yield a feed from each column that a foreign key of `table` refers to, to the key's own column.
+    """Yield a link (feed) from each parent column of a foreign key to the column that holds its ids.
 
-    `clause` looks like ``CONSTRAINT k FOREIGN KEY (a, b) REFERENCES shop.parent (x, y)``.
+    `clause` defines a key of `table`: ``CONSTRAINT k FOREIGN KEY (a, b) REFERENCES shop.parent (x, y)``.
     """
     words = _words(clause)
     own_columns, rest = _split_list(words[words.index("(") + 1 :])
@@ -172,10 +172,14 @@ class _FeedReader:
     variables: dict[str, _Origins] = field(default_factory=dict)
 
     def read(self, body: Words) -> Iterator[NumberFeed]:
-        """Yield a feed wherever a trigger's body stores a number from a sequence or a column in a column."""
+        """Find the columns that a trigger fills from a sequence or another column, in its body's tokens.
+
+        Yield a link (feed) from that source to each such column.
+        """
         # sql_mode=ORACLE writes :NEW.id := ...
         for at, word in enumerate(body):
             if word == ":" and _begins(body[at + 1 : at + 2], "="):
+                # The target is three tokens (NEW . column), or one (a variable).
                 start = at - 3 if body[at - 2] == "." else at - 1
                 yield from self._assign(body[start:at], _first_expression(body[at + 2 :]))
             elif word.upper() in {"INSERT", "REPLACE", "UPDATE"}:
@@ -185,9 +189,10 @@ class _FeedReader:
                     yield from self._assign(target, value)
 
     def feeds(self, holder: NumberPlace, value: Words) -> list[NumberFeed]:
-        """Return a feed into the column `holder` from each sequence or column that `value` gets numbers from.
+        """Return a link (feed) to the column `holder` from each sequence or column that `value` uses.
 
-        Another column counts only if its number is copied unchanged.
+        `value` is the SQL expression that is stored in `holder`. Another column counts only if its number is
+        copied unchanged.
         """
         return [
             NumberFeed(origin, holder, form, copied=bool(origin.column))
@@ -196,9 +201,10 @@ class _FeedReader:
         ]
 
     def _assign(self, target: Words, value: Words) -> Iterator[NumberFeed]:
-        """Yield a feed from each sequence or column in `value`, if `target` is ``NEW.column``.
+        """Follow a trigger's assignment ``target = value``, to learn where a column's numbers come from.
 
-        For a variable, only remember these origins, because it may be stored in a column later.
+        For ``NEW.column``, yield a link (feed) to it from each sequence or column in `value`. For a variable,
+        only remember these origins, because it may be stored in a column later.
         """
         if _begins(target[-3:], "NEW", "."):
             yield from self.feeds(_column(self.table, target[-1]), value)
@@ -206,10 +212,10 @@ class _FeedReader:
             self.variables.setdefault(target[0].lower(), {}).update(self._origins(value))
 
     def _feeds_of_write(self, words: Words) -> Iterator[NumberFeed]:
-        """Yield the feeds into the table that a statement writes. `words` follow INSERT, REPLACE or UPDATE.
+        """Yield a link (feed) to each column that a trigger's write fills from a sequence or a column.
 
-        The forms are ``t SET a = ...``, ``t (a, b) VALUES (...)`` and ``t (a, b) SELECT ...``. Without a list
-        of columns, a feed has only its column's position.
+        `words` follow INSERT, REPLACE or UPDATE: ``t SET a = ...``, ``t (a, b) VALUES (...)`` or ``t (a, b)
+        SELECT ...``. Without a list of columns, a link has only its column's position.
         """
         while words and words[0].upper() in _BEFORE_TABLE:
             words = words[1:]
@@ -227,11 +233,15 @@ class _FeedReader:
         elif not _begins(rest, "SELECT"):
             return
         columns = {position: _column(table, name[-1]) for position, name in enumerate(names, 1) if name}
-        for position, value in enumerate(_split_list(rest[1:])[0], 1):
+        values, _ = _split_list(rest[1:])  # after "(" or SELECT
+        for position, value in enumerate(values, 1):
             yield from self.feeds(columns.get(position, NumberPlace(table, position=position)), value)
 
     def _origins(self, value: Words) -> _Origins:
-        """Return the sequences and columns whose numbers the expression `value` may give."""
+        """Return the sequences and columns whose numbers the SQL expression `value` may give.
+
+        Each comes with the form of its number in the result: unchanged, at the end of a text, or computed.
+        """
         value = [word for word in value if word.upper() not in {":", "SELECT"}]
         origins, rest = self._take_origin(value)
         if not rest:
@@ -257,10 +267,14 @@ class _FeedReader:
         number)``, where a string that ends in no digit precedes the number.
         """
         origins: _Origins = {}
-        if function in _PASSING:
-            for argument in arguments[_PASSING[function]]:
+        if function in _RETURNED_ARGUMENTS:
+            for argument in arguments[_RETURNED_ARGUMENTS[function]]:
                 origins |= self._origins(argument)
-        elif function == "CONCAT" and arguments[1:] and _SEPARATOR.fullmatch("".join(arguments[-2][-1:])):
+        elif (
+            function == "CONCAT"
+            and arguments[1:]
+            and _ENDS_IN_NON_DIGIT.fullmatch("".join(arguments[-2][-1:]))
+        ):
             for origin, form in self._origins(arguments[-1]).items():
                 origins[origin] = NumberForm.SUFFIX if form is NumberForm.PLAIN else form
         return origins
@@ -303,7 +317,7 @@ def _assignments(verb: str, words: Words) -> Iterator[tuple[Words, Words]]:
 
 
 def by_origin(feeds: Iterable[NumberFeed]) -> dict[NumberPlace, list[NumberFeed]]:
-    """Group feeds by the sequence or column that their numbers come from."""
+    """Group links between columns and their sources of numbers by the source, for `reached_from`."""
     grouped: dict[NumberPlace, list[NumberFeed]] = {}
     for feed in feeds:
         grouped.setdefault(feed.origin, []).append(feed)
@@ -311,7 +325,11 @@ def by_origin(feeds: Iterable[NumberFeed]) -> dict[NumberPlace, list[NumberFeed]
 
 
 def reached_from(counter: NumberPlace, feeds: dict[NumberPlace, list[NumberFeed]]) -> list[NumberFeed]:
-    """Return a feed for each column that gets numbers from `counter`, also by way of other columns."""
+    """Return a link (feed) to each column that gets numbers from `counter`, also through other columns.
+
+    `feeds` has the direct links by their origin. For example, a sequence fills orders.id, and a foreign key
+    carries these numbers on to items.order_id.
+    """
     reached = list(dict.fromkeys(feeds.get(counter, ())))
     for feed in reached:  # grows while it is read
         for onward in feeds.get(feed.holder, ()):

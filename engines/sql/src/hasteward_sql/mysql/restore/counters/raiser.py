@@ -45,9 +45,10 @@ class CounterRaiser:
     def for_schemas(
         self, waiting: Sequence[SwapNames], definitions: Mapping[str, Mapping[str, bytes]]
     ) -> None:
-        """Raise the counters that would be behind once the `waiting` schemas are live.
+        """Before a swap, raise the sequences and AUTO_INCREMENTs that would then repeat numbers in use.
 
-        The schemas' programs are in `definitions`, or else in their marker tables.
+        `waiting` names the schemas that are about to replace the live ones. Their triggers and foreign keys
+        show which columns hold such numbers; they are in `definitions`, or else in the marker tables.
         """
         arrivals = Arrivals(read_schemas(self.context, self.server))
         for names in waiting:
@@ -64,6 +65,7 @@ class CounterRaiser:
         schemas = read_schemas(self.context, self.server)
         table = (names.live, name)
         arrivals = Arrivals(schemas, {table: (names.new, loaded)})
+        # A sequence that the table uses is restored with it only if the live schema lacks it.
         used = {sequence.lower() for sequence in belongings.sequences}
         for sequence in schemas[names.new].sequences:
             if sequence.lower() in used and sequence not in schemas[names.live].sequences:
@@ -85,24 +87,46 @@ class CounterRaiser:
             self.for_live_tables(self._shared)
 
     def for_live_tables(self, tables: set[TableName]) -> None:
-        """Raise the counters of tables that are live already. A failure is only a warning."""
+        """Raise the sequences and AUTO_INCREMENTs that concern restored `tables` past the numbers in use.
+
+        The tables are live already, so a failure is only a warning.
+        """
         try:
             schemas = read_schemas(self.context, self.server)
-            live = tables.intersection(Arrivals(schemas).locations())
-            self._raise_all(Arrivals(schemas, {table: table for table in live}))
+            existing = tables.intersection(Arrivals(schemas).locations())
+            # Each table has its final name already.
+            self._raise_all(Arrivals(schemas, tables={table: table for table in existing}))
         except RunFailed as error:
             self._warn_once(f"counters were not checked again after the swap: {error.message}")
 
     def _raise_all(self, arrivals: Arrivals) -> None:
-        """Raise each counter that `arrivals` affect past the numbers in the columns that it feeds.
+        """Raise the sequences and AUTO_INCREMENTs that a restore affects past the numbers that are in use.
 
-        `arrivals` are the tables that are about to go live. A counter that stayed behind would give out a
-        number twice.
+        `arrivals` has the restored tables. A counter that stayed behind would give out a number twice. Each
+        of a counter's `feeds` names a column that holds its numbers.
         """
         counters: list[NumberCounter] = []
         with self._warn_on_error("sequences and AUTO_INCREMENT counters were not checked"):
             counters = CounterCatalog(self.context, self.server, arrivals).counters()
-        locations = arrivals.locations()
+        current_names = arrivals.locations()
+        extremes = self._read_extremes(counters, arrivals)
+        for counter in counters:
+            in_use: dict[int, NumberFeed] = {}
+            for feed in counter.feeds:
+                in_use |= {int(number): feed for number in extremes.get(feed, ()) if number != "NULL"}
+            number = number_to_pass(counter, list(in_use))
+            if number is not None:
+                self._raise_counter(counter, current_names[counter.place.table], number, in_use[number])
+
+    def _read_extremes(
+        self, counters: Sequence[NumberCounter], arrivals: Arrivals
+    ) -> dict[NumberFeed, list[str]]:
+        """Query each column that `counters` fill for its MIN and MAX among the numbers yet to be given out.
+
+        Return the printed values ("NULL" if there are none) by feed, the link from a counter to a column
+        (`holder`). A column that cannot be compared gets a warning. `arrivals` has the restored tables.
+        """
+        current_names = arrivals.locations()
         queries: dict[NumberFeed, str] = {}
         for counter in counters:
             for feed in counter.feeds:
@@ -111,19 +135,12 @@ class CounterRaiser:
                         f"{counter} was not compared with {feed.holder}, which is computed from it"
                     )
                     continue
-                queries[feed] = _held_sql(counter, feed, locations[feed.holder.table])
+                queries[feed] = _extremes_sql(counter, feed, current_names[feed.holder.table])
                 # A live table goes on taking numbers until the swap, so this counter is checked again then.
                 if feed.holder.table not in arrivals.tables:
                     self._shared.add(counter.place.table)
         answers = self._run_queries({query: feed for feed, query in queries.items()})
-        extremes = {feed: answers.get(query, "").split() for feed, query in queries.items()}
-        for counter in counters:
-            held: dict[int, NumberFeed] = {}
-            for feed in counter.feeds:
-                held |= {int(number): feed for number in extremes.get(feed, ()) if number != "NULL"}
-            number = number_to_pass(counter, list(held))
-            if number is not None:
-                self._raise_counter(counter, locations[counter.place.table], number, held[number])
+        return {feed: answers.get(query, "").split() for feed, query in queries.items()}
 
     def _run_queries(self, queries: Mapping[str, NumberFeed]) -> dict[str, str]:
         """Run one-row queries in batches, and return the line that each query prints.
@@ -205,7 +222,7 @@ def number_to_pass(counter: NumberCounter, held: Sequence[int]) -> int | None:
     return furthest
 
 
-def _held_sql(counter: NumberCounter, feed: NumberFeed, location: TableName) -> str:
+def _extremes_sql(counter: NumberCounter, feed: NumberFeed, location: TableName) -> str:
     """Return a query for the lowest and the highest number in a column that `counter` has yet to give out.
 
     The column is `feed.holder`, and `location` is the name that its table has now. A SUFFIX column has the
