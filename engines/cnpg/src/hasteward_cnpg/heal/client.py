@@ -92,7 +92,7 @@ class ClusterClient:
         )
 
     def check_still_replica(self, context: EngineContext, member: str) -> None:
-        """Raise Overtaken if the member has become the current or the next primary."""
+        """Abandon the repair (raise Overtaken) if the member has become the current or the next primary."""
         facts = read_cluster(context, self.cluster)
         if member in {facts.current_primary, facts.target_primary}:
             raise self.overtaken(f"{member} has become the primary")
@@ -103,7 +103,7 @@ class ClusterClient:
             raise self.refused("pod_changed", f"pod {member} was replaced since the plan was made")
 
     def check_still_primary(self, context: EngineContext, member: str) -> None:
-        """Raise Overtaken unless the member is both the current and the target primary."""
+        """Abandon the repair (raise Overtaken) unless the member is the current and the target primary."""
         facts = read_cluster(context, self.cluster)
         if {facts.current_primary, facts.target_primary} != {member}:
             raise self.overtaken(f"{member} is no longer the primary")
@@ -300,7 +300,10 @@ class ClusterClient:
         return why_not_following(server, primary)
 
     def _why_not_started(self, context: EngineContext, member: str) -> str:
-        """Return what the operator has yet to do before the member's server can start; "" if nothing."""
+        """Return why a repaired member cannot run a server yet: it has no pod, or is still being cloned.
+
+        Return "" if its pod exists and the operator is not cloning it.
+        """
         body = self.pod(context, member)
         if body is None:
             return f"the operator has not created pod {member} yet"

@@ -106,7 +106,7 @@ class PromotionClient(ClusterClient):
         if the step that starts it has begun, if it is the unfenced target primary and has a pod, or if it is
         unfenced and its server answers.
         """
-        name = record.preconditions["primary"]
+        name = record.preconditions["primary"]  # the member to promote
         facts = read_cluster(context, self.cluster)
         if _was_started(record) or self.claim_uid(context, name) != record.preconditions[f"claim {name}"]:
             return True
@@ -217,12 +217,12 @@ class StopServer(Fence):
             raise self.client.refused("primary_changed", why)
         self.client.check_operator(context)
         self.client.check_same_pod(context, act.member, record)
-        text = read_annotation(context, self.client, FENCED_INSTANCES)
-        names, parse_error = parse_fences(text or "")
-        fenced = "*" in names or (act.member in names and not is_member_to_promote(record))
+        annotation = read_annotation(context, self.client, FENCED_INSTANCES)
+        fenced_names, parse_error = parse_fences(annotation or "")
+        fenced = "*" in fenced_names or (act.member in fenced_names and not is_member_to_promote(record))
         if parse_error or (fenced and "theirs" not in act.args):
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
-        return {} if text is None else {"was": text}
+        return {} if annotation is None else {"was": annotation}
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Lift the fence that the promotion has set on a member, where that is safe.
@@ -231,6 +231,8 @@ class StopServer(Fence):
         ``memo["was"]`` is the fence annotation from before this step.
         """
         planned = record.preconditions
+        old_primary = planned["old"]
+        had_pod = bool(planned["pod"])
         facts = read_cluster(context, self.client.cluster)
         if stays_fenced(facts, record, act.member):
             text = f"{act.member} stays fenced, because its server would follow the primary and lose data"
@@ -239,11 +241,11 @@ class StopServer(Fence):
             context.reporter.emit(Warned("undo.fenced", f"{text}; promote it with: {hint}"))
             return
         # If the primary has changed or the fence is gone already, do not wait for the member to return.
-        if facts.target_primary != planned["old"] or not facts.is_fenced(act.member):
+        if facts.target_primary != old_primary or not facts.is_fenced(act.member):
             remove_fence(context, self.client, act.member, memo.get("was"))
             return
         # The old primary must get its pod back before it is unfenced, or the operator would fail over.
-        if act.member == planned["old"] and planned["pod"] and not fenced_by(memo.get("was"), act.member):
+        if act.member == old_primary and had_pod and not fenced_by(memo.get("was"), act.member):
             self._unfence_old_primary(context, act, record, memo)
             return
         if self.client.pod(context, act.member) is None:
@@ -252,12 +254,12 @@ class StopServer(Fence):
         super().undo(context, act, record, memo)
 
     def _unfence_old_primary(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Lift the old primary's fence once it has a pod again, then wait for the pods of the other members.
+        """Bring the old primary back while a promotion is rolled back, then wait for the other pods.
 
-        If it were unfenced without a pod, the operator would choose another primary.
+        Its fence is lifted only once it has a pod again. Otherwise the operator would fail over.
         """
-        # `_await_pods` returns the members that still have no pod.
-        if self._await_pods(context, [act.member]):
+        still_missing = self._await_recreated_pods(context, [act.member])
+        if still_missing:
             text = f"the operator has not recreated pod {act.member} yet, so it stays fenced"
             raise RunFailed(text, code="heal.no_pod")
         super().undo(context, act, record, memo)
@@ -265,11 +267,15 @@ class StopServer(Fence):
         if record.preconditions["own"] == "yes":
             return  # the member to promote stays fenced, so the operator may create no further pod
         had_pod = [name for name, uid in _planned_pods(record).items() if uid]
-        for name in self._await_pods(context, had_pod):
+        for name in self._await_recreated_pods(context, had_pod):
             context.reporter.emit(Warned("undo.pod_waits", f"the operator has not recreated pod {name} yet"))
 
-    def _await_pods(self, context: EngineContext, members: list[str]) -> list[str]:
-        """Wait a limited time for the pods of these members, and return the members that still have none."""
+    def _await_recreated_pods(self, context: EngineContext, members: list[str]) -> list[str]:
+        """Wait for the operator to recreate these members' pods while a promotion is rolled back.
+
+        The promotion deletes pods, and they only return after the rollback has resumed reconciliation. Return
+        the members that still have no pod after `_POD_SECONDS`.
+        """
         deadline = context.clock.monotonic() + _POD_SECONDS
         missing = members
         while True:
@@ -299,7 +305,7 @@ class PromotionHelperPod(HelperPod):
         The data of the member to promote is marked as a standby's at once. If this run is interrupted, the
         operator would otherwise rewind that data as a former primary's.
         """
-        Remove(self.client).do(context, entry_of(record, StepKind.REMOVE).act, record, {})
+        Remove(self.client).do(context, entry_of(record, StepKind.REMOVE).act, record, memo={})
         super().do(context, act, record, memo)
         if is_member_to_promote(record):
             mark_as_standby(context, helper_of(self.client.cluster, act), DATA_DIRECTORY)
@@ -331,11 +337,11 @@ class RemovePod(Remove):
             or self.client.must_leave_alone(context, record)
         ):
             return
-        helper = entry_of(record, StepKind.HELPER).act
+        helper_step = entry_of(record, StepKind.HELPER).act
         try:
             self.do(context, act, record, memo)
-            self.helper.do(context, helper, record, {})
-            self.helper.undo(context, helper, record, {})
+            self.helper.do(context, helper_step, record, memo={})
+            self.helper.undo(context, helper_step, record, memo={})
         except HastewardError as error:
             text = f"{act.member} may lose commits when its server starts: {error.message}"
             context.reporter.emit(Warned("undo.not_marked", text))
@@ -359,15 +365,16 @@ def place_of(client: ClusterClient, record: Record, member: str) -> DataLocation
     helper = next((entry for entry in member_record.entries if entry.act.kind == StepKind.HELPER), None)
     if helper is not None and helper.begun:
         return DataLocation(helper_of(client.cluster, helper.act), DATA_DIRECTORY)
-    return DataLocation(pod_of(client.cluster, member), "")
+    return DataLocation(pod_of(client.cluster, member), directory="")
 
 
 class Reread(ClusterStep):
     """Judges the members again, now that nothing writes to their files."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Compare the stopped members again, and raise Refused if the promotion would lose uncaptured
-        commits.
+        """Raise Refused if promoting `act.member` would lose commits that the plan does not capture.
+
+        Members may have written since the plan was made, so they are compared again once all are stopped.
         """
         del memo
         places = {name: place_of(self.client, record, name) for name in _planned_pods(record)}

@@ -154,14 +154,14 @@ class Fence(BaseStep):
         self.client.check_same_pod(context, act.member, record)
         if record.preconditions["follows"] == "no" and self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
-        text = read_annotation(context, self.client, FENCED_INSTANCES)
-        names, parse_error = parse_fences(text or "")
-        if parse_error or (names & {act.member, "*"} and "theirs" not in act.args):
+        annotation = read_annotation(context, self.client, FENCED_INSTANCES)
+        fenced_names, parse_error = parse_fences(annotation or "")
+        if parse_error or (fenced_names & {act.member, "*"} and "theirs" not in act.args):
             raise self.client.refused(
                 "fenced",
                 f"{act.member} was fenced since the plan was made, or {parse_error or 'all members were'}",
             )
-        return {} if text is None else {"was": text}
+        return {} if annotation is None else {"was": annotation}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Fence the member, keeping all other fences, and wait for its server to stop.
@@ -187,7 +187,10 @@ class Fence(BaseStep):
             self._await_stop(context, act.member)
 
     def _await_stop(self, context: EngineContext, member: str) -> None:
-        """Wait a limited time while the server is seen running. Later steps verify that it is stopped."""
+        """Give the server of a member that was just fenced up to `_STOP_SECONDS` to shut down.
+
+        A timeout or a failed check only ends the wait, because later steps verify that it is stopped.
+        """
         deadline = context.clock.monotonic() + _STOP_SECONDS
         argv = script(SERVES, DATA_DIRECTORY)
         while context.clock.monotonic() < deadline:
@@ -212,7 +215,7 @@ class Fence(BaseStep):
             self._warn_if_missing(context, act.member)
 
     def _warn_if_missing(self, context: EngineContext, member: str) -> None:
-        """Warn if the member stays without a pod because the operator waits for other members."""
+        """Warn, after the fence step is undone, if the member gets no pod until other members are ready."""
         if not self.client.is_pod_held_up(context, member):
             return
         text = f"the operator does not create pod {member} until the other members run"
@@ -220,11 +223,11 @@ class Fence(BaseStep):
         context.reporter.emit(Warned("undo.pod_waits", f"{text}: {hint}"))
 
     def _await_return(self, context: EngineContext, member: str, *, fenced: bool) -> None:
-        """Wait a limited time until the member serves again or, if it stays `fenced`, until its container
-        runs.
+        """Give the member up to `_RETURN_SECONDS` to serve again after the fence step is undone.
 
-        A container in the waiting state ends the wait too. If something keeps the member down, the next
-        triage reports it.
+        A member that stays `fenced` by somebody else starts no server, so a running container is enough. A
+        waiting container, as in a crash loop, ends the wait too. The next triage reports a member that stays
+        down.
         """
         deadline = context.clock.monotonic() + _RETURN_SECONDS
         while context.clock.monotonic() < deadline:
@@ -286,7 +289,8 @@ class Pause(BaseStep):
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Resume reconciliation by restoring the annotation, unless somebody else has changed it.
 
-        The mark of a pause that an earlier rollback has kept is removed too.
+        ``memo["was"]`` is its value from before the repair. `HELD_BY`, which marks a pause that an earlier
+        rollback has kept, is removed too.
         """
         del act, record
 
@@ -311,10 +315,10 @@ class Remove(BaseStep):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Delete the member's pod until it is absent at two checks in a row.
+        """Delete the member's pod and wait until it stays gone, so that its volumes are free.
 
-        A reconciliation that began before the pause may still recreate the pod. If this step was done before,
-        that reconciliation is over, and one check is enough.
+        A reconciliation that began before the pause may still recreate the pod, so it must be absent at two
+        checks in a row. If this step was done before, that reconciliation is over, and one check is enough.
         """
         del memo
         cluster = self.client.cluster

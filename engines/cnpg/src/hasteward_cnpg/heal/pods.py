@@ -164,7 +164,7 @@ class Rejoin(BaseStep):
             context.clock.sleep(POLL_SECONDS)
 
     def _was_scaled_away(self, context: EngineContext, act: Act) -> bool:
-        """Return whether the cluster was scaled down, so that it has neither the member nor a replacement."""
+        """Return whether a scale-down has removed the member, so that waiting for it to stream is in vain."""
         facts = read_cluster(context, self.client.cluster)
         names = set(facts.instance_names)
         # "members" lists the names from before the repair, if the replacement is to get a new name.

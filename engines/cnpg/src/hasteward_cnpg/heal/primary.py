@@ -103,9 +103,10 @@ class PrimaryClient(ClusterClient):
             context.clock.sleep(POLL_SECONDS)
 
     def restart_if_stuck(self, context: EngineContext) -> None:
-        """Restart the primary's container if it runs without a server.
+        """Restart the primary's container if it runs without a server after its fence was lifted.
 
-        An instance manager whose fence is removed while the volume is full neither exits nor tries again.
+        The instance manager, the container's main process, neither exits nor tries again if it is unfenced
+        while the volume is full. Ending it makes Kubernetes restart the container.
         """
         if self.has_container(context, self.member) and self._is_stopped(context):
             context.check_lease()
@@ -123,4 +124,5 @@ class PrimaryClient(ClusterClient):
             answer = capture(short(context), pod, script(SERVES, DATA_DIRECTORY))
         except HastewardError:
             return False
+        # The script prints "gone" if no server runs on the data directory.
         return answer.stdout.strip() == b"gone"

@@ -165,8 +165,10 @@ class NamePrimary(ClusterStep):
         self._patch_status(context, fields, only_if=lambda primary: primary != act.member)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the Cluster's status, unless another member is the primary or the promoted one has
-        started.
+        """Name the old primary in the Cluster's status again; `memo` has the earlier values.
+
+        Nothing changes if the Cluster does not name the promoted member, or if that member may be serving or
+        has lost its PVC.
         """
         if self.client.must_leave_alone(context, record):
             return
@@ -182,7 +184,7 @@ class NamePrimary(ClusterStep):
             current_primary = mapping(body.get("status")).get("currentPrimary")
             return {"status": dict(fields)} if only_if(current_primary) else None
 
-        update_cluster(context, self.client, make_patch, CLUSTER_STATUS)
+        update_cluster(context, self.client, make_patch, resource=CLUSTER_STATUS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,7 +248,9 @@ class StartPrimary:
         return ""
 
     def _wait_until(self, context: EngineContext, goal: str, why_waiting: Callable[[], str]) -> None:
-        """Poll until `why_waiting` returns "", and report progress. Raise RunFailed after
+        """Wait for one stage of the new primary's start, which `goal` names in the progress messages.
+
+        `why_waiting` returns what is still missing, or "" once the goal is reached. Raise RunFailed after
         ``--heal-timeout``.
         """
         started = last_report = context.clock.monotonic()
@@ -275,13 +279,13 @@ class FollowNewPrimary(Rewind):
         """
         super().do(context, act, record, memo)
         client = self.volumes.client
-        name = history_name(int(record.preconditions["timeline"]))
-        argv = shell.script(READ_WAL_FILE, name)
+        history_file = history_name(int(record.preconditions["timeline"]))
+        argv = shell.script(READ_WAL_FILE, history_file)
         primary = pod_of(client.cluster, record.preconditions["primary"])
-        text = run_script(context, primary, argv, what=f"reading {name}")
-        files = {**json.loads(act.args["histories"]), name: text}
+        history = run_script(context, primary, argv, what=f"reading {history_file}")
+        files = {**json.loads(act.args["histories"]), history_file: history}
         argv = shell.script(shell.HISTORIES, *script_arguments(act, *_files_as_arguments(files)))
-        run_script(context, self.volumes.helper(record), argv, what=f"adding {name}")
+        run_script(context, self.volumes.helper(record), argv, what=f"adding {history_file}")
 
 
 def promotion_steps(cluster_client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:

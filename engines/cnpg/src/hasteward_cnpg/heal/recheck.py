@@ -52,19 +52,19 @@ class Rechecked:
         first irreversible step, also raise it if the member may have gained commits that the primary lacks.
         """
         if first_irreversible := record.point_of_no_return:
-            self._check_member(context, act.member, record)
+            self._check_still_stopped_replica(context, act.member, record)
             # Steps that overwrite data need a primary to copy from. ADOPT only renames directories.
             if act.reversal is Reversal.FORWARD_ONLY and act.kind != StepKind.ADOPT:
                 self._await_primary(context, act, record)
             if act == first_irreversible.act:
-                self._check_data(context, act, record)
+                self._check_no_own_commits(context, act, record)
         return self.step.do(context, act, record, memo)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Undo the wrapped step."""
         self.step.undo(context, act, record, memo)
 
-    def _check_member(self, context: EngineContext, member: str, record: Record) -> None:
+    def _check_still_stopped_replica(self, context: EngineContext, member: str, record: Record) -> None:
         """Raise Overtaken unless the member is still a stopped replica on the PVC that the plan saw.
 
         In a promotion, the promoted member must also still be the primary.
@@ -89,6 +89,7 @@ class Rechecked:
             return
         text = "the cluster has lost its primary: resuming reconciliation until it has one"
         context.reporter.emit(StepDone("heal", text))
+        # Delete the helper pod first, because the member's own pod may return once the pause ends.
         for kind in (StepKind.HELPER, StepKind.PAUSE):
             entry = entry_of(record, kind)
             self.volumes.isolation[kind].undo(context, entry.act, record, entry.memo)
@@ -98,7 +99,7 @@ class Rechecked:
                 leftovers = f"{act.args['data']}.hasteward-*-{act.args['run']}"
                 raise client.overtaken(f"no primary has returned ({leftovers} may remain on {act.member})")
             context.clock.sleep(POLL_SECONDS)
-        self._check_member(context, act.member, record)
+        self._check_still_stopped_replica(context, act.member, record)
 
     def _has_primary(self, context: EngineContext) -> bool:
         """Return whether the Cluster's primary is serving, and is neither being deleted nor switched over."""
@@ -109,7 +110,7 @@ class Rechecked:
             return False
         return parse_pod(body).serving or client.in_service(context, facts.current_primary)
 
-    def _check_data(self, context: EngineContext, act: Act, record: Record) -> None:
+    def _check_no_own_commits(self, context: EngineContext, act: Act, record: Record) -> None:
         """Raise Overtaken if the member that is about to be overwritten may have commits that the primary
         lacks.
 

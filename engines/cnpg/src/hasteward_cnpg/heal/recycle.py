@@ -185,10 +185,11 @@ class DropSlotCopies(BaseStep):
     """
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Drop the copies of the given-up slots on each remaining standby, so that they retain no WAL there.
+        """Drop the standbys' copies of the slots that were dropped on the full primary, `act.member`.
 
-        A failure is only a warning, because a standby that does not answer must not keep the primary down.
-        Triage finds its copy later.
+        The copies would retain the same WAL there. The replicas that these slots served are skipped, because
+        they must be cloned again anyway. A failure is only a warning: a standby that does not answer must not
+        keep the primary down, and triage finds its copy later.
         """
         del record, memo
         cluster = self.client.cluster

@@ -52,6 +52,8 @@ class ReplaceVolumes(StepHandler):
 
 @dataclass(frozen=True, slots=True)
 class _DeleteDataClaim(StepHandler):
+    """The deletion of the data PVC as a step of its own, so that `Rechecked` can guard it."""
+
     volumes: VolumeMaintenance
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:

@@ -189,9 +189,11 @@ class _WalStep(BaseStep):
     def run(
         self, context: EngineContext, record: Record, script_text: str, act: Act, *extra_args: str
     ) -> None:
-        """Run a script on the WAL in the helper pod, once no server can use the volumes.
+        """Run a script on the full primary's WAL in the helper pod, once no server can use the volumes.
 
-        If it fails, raise RunFailed with its last lines, or `_NoRoom` if the WAL does not fit on the volume.
+        The script gets the data and WAL directories, the temporary volume's path ("spare") and the run's id.
+        If it fails, raise RunFailed with its last lines, or `_NoRoom` if the WAL does not fit on the member's
+        volume.
         """
         args = act.args
         pod = self.isolate(context, record)
@@ -252,6 +254,7 @@ class MoveWal(_WalStep):
                 except Refused as refusal:
                     text = f"{error.message}; {refusal.message}"
                     raise _NoRoom(text, hint=error.hint, code=error.code) from refusal
+            # These steps have dropped the slots of any replicas that the user agreed to give up.
             if record.target.gives_up:
                 context.reporter.emit(
                     Warned("undo.given_up", f"given up all the same: {record.target.gives_up}")

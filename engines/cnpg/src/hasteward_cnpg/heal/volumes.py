@@ -97,6 +97,7 @@ class VolumeMaintenance:
                 hint=self._unreachable_hint(context, record, donor, one_line(answer.stderr)),
                 code="heal.unreachable",
             )
+        # IDENTIFY_SYSTEM returns "system identifier|timeline|position|database".
         columns = answer.stdout.decode("utf-8", "replace").strip().split("|")
         system_and_timeline = columns[:2]
         if system_and_timeline != [donor.server.system_id, str(donor.server.timeline)]:
@@ -409,7 +410,7 @@ class Rewind(_VolumeStep):
         fork = Lsn.parse(act.args["fork"])
         if donor.server.position is None:
             return ""
-        place = DataLocation(pod_of(self.volumes.client.cluster, donor.name), "")
+        place = DataLocation(pod_of(self.volumes.client.cluster, donor.name), directory="")
         # The checksum's value is not used: the read only shows whether the byte at the fork still exists.
         past_fork = Lsn(fork.position + 1)
         checksum = read_checksum(context, place, donor.server.position, past_fork, donor.server.segment_bytes)
@@ -426,15 +427,16 @@ class Rewind(_VolumeStep):
         status, message = run_tool(context, pod, argv, what="pg_rewind", algorithm=algorithm)
         if status == 0:
             return ""
-        if status not in {shell.BROKEN, shell.FAILED}:
-            raise RunFailed(
-                f"rewinding {act.member} failed with {status}: {message or 'no message'}",
-                hint=f"hasteward repair {self.volumes.client.cluster.flags}",
-                code="heal.rewind",
-            )
-        if status == shell.FAILED:
+        if status == shell.FAILED:  # pg_rewind itself has failed
             return message or "no message"
-        return "an earlier attempt was interrupted"
+        if status == shell.BROKEN:
+            return "an earlier attempt was interrupted"
+        # Any other status is a failure of the script around pg_rewind.
+        raise RunFailed(
+            f"rewinding {act.member} failed with {status}: {message or 'no message'}",
+            hint=f"hasteward repair {self.volumes.client.cluster.flags}",
+            code="heal.rewind",
+        )
 
 
 class AdoptNewData(_VolumeStep):
@@ -476,7 +478,7 @@ class DiscardOldData(BaseStep):
         return None
 
     def _await_streaming(self, context: EngineContext, act: Act, record: Record) -> str:
-        """Return why the member does not stream; "" if it does.
+        """Check that the cloned member streams, before its old data is deleted. Return why not, or "".
 
         The check is retried for a while, so that one failed query does not leave the old data on the volume.
         It is made only once if the REJOIN step was postponed, because the member is then known to lack a pod.

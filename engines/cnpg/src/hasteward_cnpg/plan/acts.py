@@ -106,6 +106,7 @@ class VolumePlanner:
     inputs: RepairInputs
     member: str
     primary: str
+    #: what is needed to build a helper pod for the member, such as its image
     facts: HelperFacts
     #: writable directories of the helper pod
     scratch: tuple[Scratch, ...] = ()
@@ -116,7 +117,10 @@ class VolumePlanner:
 
     @property
     def _args(self) -> Mapping[str, str]:
-        """The arguments of all steps on volumes."""
+        """The arguments of the steps that run scripts on the member's volumes.
+
+        "log" is the WAL directory, or "" without a WAL volume. The run's id names temporary directories.
+        """
         return {
             "data": DATA_DIRECTORY,
             "run": self.inputs.run,
@@ -125,6 +129,7 @@ class VolumePlanner:
         }
 
     def _act(self, kind: StepKind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
+        """Return a step on this member, with its kind as its id. `text` describes it in the plan."""
         return Act(kind.value, kind, self.member, text, reversal, args)
 
     def stop(self) -> list[Act]:
@@ -133,22 +138,22 @@ class VolumePlanner:
         The fence step gets the flag "theirs" if the member is fenced already, so that it accepts that fence.
         It gets "ignored" if the fence may not stop the server, so that it does not wait for that.
         """
-        fence = f"fence {self.member} (its own entry in {FENCED_INSTANCES})"
+        fence_text = f"fence {self.member} (its own entry in {FENCED_INSTANCES})"
         if self.fenced:
-            fence = f"keep the fence that {self.member} has already; an undo leaves it"
+            fence_text = f"keep the fence that {self.member} has already; an undo leaves it"
         elif not self.ignores_fence:
-            fence += ": its server stops"
+            fence_text += ": its server stops"
         flags = {}
         if self.fenced:
             flags["theirs"] = "yes"
         if self.ignores_fence:
             flags["ignored"] = "yes"
-        pause = f"pause reconciliation ({RECONCILIATION}: disabled)"
-        remove = f"delete pod {self.member}; it is not recreated while reconciliation is paused"
+        pause_text = f"pause reconciliation ({RECONCILIATION}: disabled)"
+        remove_text = f"delete pod {self.member}; it is not recreated while reconciliation is paused"
         return [
-            self._act(StepKind.FENCE, fence, Reversal.REVERSIBLE, flags),
-            self._act(StepKind.PAUSE, pause, Reversal.REVERSIBLE, {}),
-            self._act(StepKind.REMOVE, remove, Reversal.REVERSIBLE, {}),
+            self._act(StepKind.FENCE, fence_text, Reversal.REVERSIBLE, flags),
+            self._act(StepKind.PAUSE, pause_text, Reversal.REVERSIBLE, {}),
+            self._act(StepKind.REMOVE, remove_text, Reversal.REVERSIBLE, {}),
         ]
 
     def stop_to_read(self) -> list[Act]:
@@ -169,14 +174,14 @@ class VolumePlanner:
         `empty` is whether the plan found no data on the member.
         """
         name = self.member
-        pod = json.dumps(manifest(self.cluster.namespace, self.helper(), self.inputs.run))
-        helper = f"start a helper pod on the volumes of {name}, once no other pod uses them"
-        verify = f"read the position of {name} again and compare it with {self.primary}"
-        args = {"data": DATA_DIRECTORY, "empty": "yes" if empty else "no"}
+        pod_manifest = json.dumps(manifest(self.cluster.namespace, self.helper(), self.inputs.run))
+        helper_text = f"start a helper pod on the volumes of {name}, once no other pod uses them"
+        verify_text = f"read the position of {name} again and compare it with {self.primary}"
+        verify_args = {"data": DATA_DIRECTORY, "empty": "yes" if empty else "no"}
         return [
             *self.stop(),
-            self._act(StepKind.HELPER, helper, Reversal.REVERSIBLE, {"manifest": pod}),
-            self._act(StepKind.VERIFY, verify, Reversal.READ_ONLY, args),
+            self._act(StepKind.HELPER, helper_text, Reversal.REVERSIBLE, {"manifest": pod_manifest}),
+            self._act(StepKind.VERIFY, verify_text, Reversal.READ_ONLY, verify_args),
         ]
 
     def helper(self) -> Helper:
@@ -184,13 +189,14 @@ class VolumePlanner:
         certificates.
         """
         name = self.member
-        pod = f"hasteward-heal-{name}-{self.inputs.run}"
-        helper = self.facts.on_volumes(self.cluster, name, pod, read_only=False)
+        pod_name = f"hasteward-heal-{name}-{self.inputs.run}"
+        helper = self.facts.on_volumes(self.cluster, name, pod_name, read_only=False)
         mounts = list(helper.mounts)
         for folder in self.inputs.tablespaces:
-            mount = folder.removesuffix("/data")
-            tablespace = mount.rpartition("/")[2]
-            mounts.append(Mount(claim_of_tablespace(name, tablespace), mount, read_only=False))
+            # `folder` ends in "/<tablespace>/data", and the tablespace's PVC is mounted one level above.
+            mount_path = folder.removesuffix("/data")
+            tablespace = mount_path.rpartition("/")[2]
+            mounts.append(Mount(claim_of_tablespace(name, tablespace), mount_path, read_only=False))
         return replace(
             helper,
             mounts=tuple(mounts),
@@ -210,38 +216,44 @@ class VolumePlanner:
         return self._act(StepKind.CAPTURE, text, Reversal.READ_ONLY, self._args)
 
     def rewind(self) -> list[Act]:
-        """Return the steps that rewind the member to where its history diverged from the primary's."""
-        text = (
+        """Return the two steps that rewind the member to where its history diverged from the primary's.
+
+        The first gives the data directory a temporary name, so that no server starts on half-rewound data,
+        and runs pg_rewind on it. The second renames it back. No copy of the old data stays on the volume.
+        """
+        rewind_text = (
             f"rewind {self.member} to where its WAL diverged from that of {self.primary} (pg_rewind); if"
             " that fails, clone it"
         )
-        adopt = f"rename the rewound data of {self.member} back"
+        rename_text = f"rename the rewound data of {self.member} back"
         return [
-            self._act(StepKind.REWIND, text, Reversal.FORWARD_ONLY, self._args),
-            self._adopt(adopt, "drop"),
+            self._act(StepKind.REWIND, rewind_text, Reversal.FORWARD_ONLY, self._args),
+            self._rename_into_place(rename_text, old_data="drop"),
         ]
 
     def clone(self, *, kept: str, empty: bool) -> list[Act]:
-        """Return the steps that replace the member's data with a clone of the primary.
+        """Return the steps that clone the primary into a new directory, and rename that to the member's.
 
-        `kept` says why the old data can stay until the member streams. If it is "", the old data is deleted
-        first, which cannot be undone. An `empty` member has no data to delete.
+        `kept` says why the old data can stay until the member streams, such as "12 GiB free". If it is "",
+        the old data is deleted first, which cannot be undone. An `empty` member has no data to delete.
         """
         name = self.member
-        text = f"clone {self.primary} onto the volume of {name} (pg_basebackup)"
+        clone_text = f"clone {self.primary} onto the volume of {name} (pg_basebackup)"
         if kept or empty:
-            adopt = (
-                f"replace the data of {name} with the clone; the old data is kept until it streams ({kept})"
-            )
             if empty:
-                adopt = f"rename the clone to the data directory of {name}, which is empty"
-            clone = self._act(StepKind.CLONE, text, Reversal.REVERSIBLE, self._args)
-            return [clone, self._adopt(adopt, "keep" if kept else "drop")]
-        delete = f"delete the data of {name}: there may be no space to keep it beside a clone"
+                rename_text = f"rename the clone to the data directory of {name}, which is empty"
+            else:
+                rename_text = (
+                    f"replace the data of {name} with the clone;"
+                    f" the old data is kept until it streams ({kept})"
+                )
+            clone = self._act(StepKind.CLONE, clone_text, Reversal.REVERSIBLE, self._args)
+            return [clone, self._rename_into_place(rename_text, old_data="keep" if kept else "drop")]
+        delete_text = f"delete the data of {name}: there may be no space to keep it beside a clone"
         return [
-            self._act(StepKind.EMPTY, delete, Reversal.FORWARD_ONLY, self._args),
-            self._act(StepKind.CLONE, text, Reversal.FORWARD_ONLY, self._args),
-            self._adopt(f"rename the clone to the data directory of {name}", "drop"),
+            self._act(StepKind.EMPTY, delete_text, Reversal.FORWARD_ONLY, self._args),
+            self._act(StepKind.CLONE, clone_text, Reversal.FORWARD_ONLY, self._args),
+            self._rename_into_place(f"rename the clone to the data directory of {name}", old_data="drop"),
         ]
 
     def replace_volumes(self) -> Act:
@@ -252,11 +264,12 @@ class VolumePlanner:
         )
         return self._act(StepKind.REPLACE, text, Reversal.FORWARD_ONLY, self._args)
 
-    def _adopt(self, text: str, old: str) -> Act:
-        """Return the step that renames the new data into place. `old` is "keep" or "drop", for the old
-        data.
+    def _rename_into_place(self, text: str, old_data: str) -> Act:
+        """Return the step that renames rewound or cloned data from its temporary name to the data directory.
+
+        `old_data` says what becomes of any data that is there: "keep" moves it aside, "drop" deletes it.
         """
-        return self._act(StepKind.ADOPT, text, Reversal.FORWARD_ONLY, {**self._args, "old": old})
+        return self._act(StepKind.ADOPT, text, Reversal.FORWARD_ONLY, {**self._args, "old": old_data})
 
     def release(self) -> list[Act]:
         """Return the steps that delete the helper pod, resume reconciliation and lift the member's fence."""

@@ -60,7 +60,7 @@ class BasePlanner:
                 "the cluster is hibernated, so no member is meant to run",
                 commands.annotate(self._cluster, f"--overwrite {HIBERNATION}=off"),
             )
-        if facts.fence_note:
+        if facts.fence_note:  # why the fence annotation cannot be parsed
             raise self._refuse(
                 "fence_unreadable",
                 f"{facts.fence_note}; our fence would overwrite it",

@@ -48,13 +48,13 @@ def promotion_plan(
     cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, target: Target, timeline: NextTimeline
 ) -> RepairPlan:
     """Return the plan that promotes `target` on the new `timeline`. Raise Refused if that is impossible."""
-    promotion = _PromotionPlanner(cluster, evidence, inputs, target, timeline)
+    planner = _PromotionPlanner(cluster, evidence, inputs, target, timeline)
     note = f"{cluster} is down until {target.member} accepts writes; the others follow later"
-    lifted = promotion.lifted_fences(
+    losses_to_confirm = planner.lifted_fences(
         member.name for member in evidence.members if member.name != target.member
     )
-    treatment = Treatment(target, promotion.acts(), promotion.preconditions())
-    return RepairPlan((treatment,), notes=(note,), gives_up=lifted)
+    treatment = Treatment(target, planner.acts(), planner.preconditions())
+    return RepairPlan((treatment,), notes=(note,), gives_up=losses_to_confirm)
 
 
 class _PromotionPlanner(BasePlanner):
@@ -167,6 +167,7 @@ class _PromotionPlanner(BasePlanner):
         for name in (*read_in_helper, promoted):
             acts += [self._isolation_step(name, StepKind.REMOVE), self._isolation_step(name, StepKind.HELPER)]
         acts.append(self._reread_step())
+        # `capture` says whether the member to promote is saved; `captures` names the others to save.
         captured = [promoted] if self._target.capture else []
         captured += self._target.captures
         acts += [_with_member_id(self._volume_planners[name].capture()) for name in captured]
@@ -226,6 +227,7 @@ class _PromotionPlanner(BasePlanner):
 
     def _isolation_step(self, name: str, kind: StepKind) -> Act:
         """Return the member's fence, pause, remove or helper step, as an ordinary repair would plan it."""
+        # `empty` only affects the verify step, which a promotion does not use.
         acts = self._volume_planners[name].quiesce(empty=False)
         return _with_member_id(next(act for act in acts if act.kind == kind))
 
@@ -291,21 +293,24 @@ class _PromotionPlanner(BasePlanner):
         """
         if name in self._facts.diverged:
             return [_with_member_id(self._volume_planners[name].replace_volumes())]
-        rewind, adopt = self._volume_planners[name].rewind()
+        rewind, rename_into_place = self._volume_planners[name].rewind()
         args = {**rewind.args, "histories": self._histories()}
         promoted = self._target.member
         fork = rewind_point(self._evidence, self._members[name], self._members[promoted])
         if fork is not None:
             return [
                 _with_member_id(replace(rewind, args={**args, "fork": str(fork)})),
-                _with_member_id(adopt),
+                _with_member_id(rename_into_place),
             ]
+        # With the argument "clone", the rewind step skips pg_rewind and clones at once.
         text = (
             f"delete the data of {name} and clone {promoted} (pg_basebackup): a rewind is not proven to work"
         )
         return [
             _with_member_id(replace(rewind, text=text, args={**args, "clone": "yes"})),
-            _with_member_id(replace(adopt, text=f"rename the clone to the data directory of {name}")),
+            _with_member_id(
+                replace(rename_into_place, text=f"rename the clone to the data directory of {name}")
+            ),
         ]
 
     def _release_step(self, name: str, kind: StepKind) -> Act:

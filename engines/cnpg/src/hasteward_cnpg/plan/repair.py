@@ -76,11 +76,11 @@ def stop_plan(
     All of its steps can be undone. Raise Refused if the cluster allows no repair. A server may take
     `patience` seconds to start, as in triage.
     """
-    unread = readable_when_stopped(evidence, patience=patience)
-    if not unread:
+    unresponsive = readable_when_stopped(evidence, patience=patience)
+    if not unresponsive:
         return RepairPlan(())
     planner = _RepairPlanner(cluster, evidence, inputs, analyse(evidence))
-    treatments = tuple(planner.stop(member) for member in unread)
+    treatments = tuple(planner.stop(member) for member in unresponsive)
     return RepairPlan(treatments, notes=_pause_notes(treatments))
 
 
@@ -197,10 +197,10 @@ class _RepairPlanner(BasePlanner):
         ordinal = ordinal_of(member.name)
         if inputs is None or ordinal is None:
             raise self._refuse("unknown_member", f"{member.name} is no longer a member")
-        place = self._volume_planner(member, inputs)
+        volume_planner = self._volume_planner(member, inputs)
         reason = "its server runs but does not answer, so its data can only be read while it is stopped"
         target = Target(member.name, ordinal, Remediation.NONE, reason)
-        return Treatment(target, tuple(place.stop_to_read()), self._preconditions(member, inputs))
+        return Treatment(target, tuple(volume_planner.stop_to_read()), self._preconditions(member, inputs))
 
     def _preconditions(self, member: MemberEvidence, inputs: MemberInputs) -> Mapping[str, str]:
         """Return the facts that the plan relies on, which `heal` checks again before it destroys anything.
@@ -281,9 +281,9 @@ class _RepairPlanner(BasePlanner):
             f"annotate pod {name} with {UNRECOVERABLE}: {why}, so the operator deletes its volumes and clones"
             " it again (method operator)"
         )
-        act = Act("give-up", StepKind.MARK_UNRECOVERABLE, name, text, Reversal.FORWARD_ONLY)
-        lifted = (unfence(name),) if self._facts.is_fenced(name) else ()
-        return (act, *lifted, self._rejoin_step(name, renamed=self._why_renamed(name)))
+        mark_step = Act("give-up", StepKind.MARK_UNRECOVERABLE, name, text, Reversal.FORWARD_ONLY)
+        unfence_steps = (unfence(name),) if self._facts.is_fenced(name) else ()
+        return (mark_step, *unfence_steps, self._rejoin_step(name, renamed=self._why_renamed(name)))
 
     def _why_renamed(self, name: str) -> str:
         """Return why the operator gives the replacement for `name` another name; "" if it keeps the name."""
@@ -328,27 +328,27 @@ class _RepairPlanner(BasePlanner):
         stays beside a clone until the member streams.
         """
         empty = self._analysis.standing.get(target.member) is Standing.NOTHING
-        place = self._volume_planner(member, inputs)
-        acts = place.quiesce(empty=empty)
+        volume_planner = self._volume_planner(member, inputs)
+        acts = volume_planner.quiesce(empty=empty)
         if target.capture:
-            acts.append(place.capture())
+            acts.append(volume_planner.capture())
         if target.member in self._facts.diverged:
-            rejoined = self._rejoin_step(
+            rejoin_step = self._rejoin_step(
                 target.member, renamed=describe_lower_number(self._evidence, target.member)
             )
-            return (*acts, place.replace_volumes(), *place.release(), rejoined)
+            return (*acts, volume_planner.replace_volumes(), *volume_planner.release(), rejoin_step)
         why_kept = ""
         if target.remediation is Remediation.REWIND:
-            acts += place.rewind()
+            acts += volume_planner.rewind()
         else:
-            why_kept = "" if empty else self._space_for_both(inputs)
-            acts += place.clone(kept=why_kept, empty=empty)
-        acts += [*place.release(), self._rejoin_step(target.member)]
+            why_kept = "" if empty else self._why_old_data_can_stay(inputs)
+            acts += volume_planner.clone(kept=why_kept, empty=empty)
+        acts += [*volume_planner.release(), self._rejoin_step(target.member)]
         if why_kept:
-            acts.append(place.discard())
+            acts.append(volume_planner.discard())
         return tuple(acts)
 
-    def _space_for_both(self, inputs: MemberInputs) -> str:
+    def _why_old_data_can_stay(self, inputs: MemberInputs) -> str:
         """Return a text such as "12 GiB free" if the member's old data can be kept beside a new clone.
 
         Return "" if a clone of the primary's databases would not fit, or if that is unknown. It is unknown

@@ -91,11 +91,25 @@ def _running_primary_steps(name: str, remedy: Relief) -> tuple[Act, ...]:
         return (_recycle_step(name),)
     args = {"last": remedy.saved[-1]}
     size = f"{len(remedy.saved)} WAL segments"
-    save = SpaceStepKind.SAVE_READY.value
-    mark = SpaceStepKind.MARK_SAVED.value
+    save_kind = SpaceStepKind.SAVE_READY.value
+    mark_kind = SpaceStepKind.MARK_SAVED.value
     return (
-        Act(save, save, name, f"save {size} that the archive does not have", Reversal.READ_ONLY, args),
-        Act(mark, mark, name, "mark them as archived, because they are saved", Reversal.FORWARD_ONLY, args),
+        Act(
+            save_kind,
+            save_kind,
+            name,
+            f"save {size} that the archive does not have",
+            Reversal.READ_ONLY,
+            args,
+        ),
+        Act(
+            mark_kind,
+            mark_kind,
+            name,
+            "mark them as archived, because they are saved",
+            Reversal.FORWARD_ONLY,
+            args,
+        ),
         _recycle_step(name),
     )
 
@@ -147,8 +161,8 @@ class _ReliefPlanner(BasePlanner):
         why_not = "it is no longer a member"
         if member is not None:
             standing = analyse(self._evidence).standing
-            without = blocking_replicas(self._evidence, standing, member) if target.gives_up else ()
-            outcome = find_relief(self._evidence, standing, member, without)
+            given_up_replicas = blocking_replicas(self._evidence, standing, member) if target.gives_up else ()
+            outcome = find_relief(self._evidence, standing, member, given_up_replicas)
             if isinstance(outcome, Relief):
                 return member, outcome
             why_not = outcome
@@ -199,7 +213,7 @@ def _stopped_primary_steps(
     rest is moved back, and the server starts.
     """
     name = member.name
-    place = VolumePlanner(cluster, inputs, member=name, primary=name, facts=facts)
+    volume_planner = VolumePlanner(cluster, inputs, member=name, primary=name, facts=facts)
     args = {
         "data": DATA_DIRECTORY,
         "wal": WAL_DIRECTORY if facts.wal_volume else f"{DATA_DIRECTORY}/pg_wal",
@@ -208,7 +222,7 @@ def _stopped_primary_steps(
     }
     claim = _spare_claim_manifest(cluster, inputs, member)
     size = rounded_size(int(claim["spec"]["resources"]["requests"]["storage"]))
-    helper = place.helper()
+    helper = volume_planner.helper()
     mount = Mount(claim["metadata"]["name"], SPARE_MOUNT, read_only=False)
     pod = manifest(cluster.namespace, replace(helper, mounts=(*helper.mounts, mount)), inputs.run)
 
@@ -273,11 +287,18 @@ def _checkpoint_steps(member: MemberEvidence, remedy: Relief, args: dict[str, st
     if not remedy.retention.dropped:
         return (Act(checkpoint, checkpoint, name, f"{text} that nobody needs", Reversal.REVERSIBLE, args),)
     slots = f"replication slot {', '.join(remedy.retention.dropped)}"
-    drop = {"drop": json.dumps(remedy.retention.dropped)}
-    final = Reversal.FORWARD_ONLY
+    drop_args = {"drop": json.dumps(remedy.retention.dropped)}
+    irreversible = Reversal.FORWARD_ONLY
     return (
-        Act(checkpoint, checkpoint, name, f"drop {slots}, and {text}", final, args | drop),
-        Act(copies, copies, name, f"drop the copies of {slots} on the standbys, with their WAL", final, drop),
+        Act(checkpoint, checkpoint, name, f"drop {slots}, and {text}", irreversible, args | drop_args),
+        Act(
+            copies,
+            copies,
+            name,
+            f"drop the copies of {slots} on the standbys, with their WAL",
+            irreversible,
+            drop_args,
+        ),
     )
 
 
