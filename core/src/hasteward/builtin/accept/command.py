@@ -39,6 +39,7 @@ def _text(data: AcceptData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request of ``accept``, for the given repository or else for all configured repositories."""
     from hasteward.builtin.accept.request import AcceptRequest
     from hasteward.builtin.fleet.settings import chosen_repositories
     from hasteward.config.tables import tables
@@ -47,7 +48,7 @@ def _work(inputs: Inputs) -> Work:
 
     settings = inputs.settings
     wanted = SnapshotFilter(
-        settings.text("engine").lower(), settings.text("namespace"), settings.text("cluster"), "backup"
+        settings.text("engine").lower(), settings.text("namespace"), settings.text("cluster"), type="backup"
     )
     repositories = chosen_repositories(inputs) or {settings.text("backups_path"): inputs.repository()}
     unread: set[str] = set()

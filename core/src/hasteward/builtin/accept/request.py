@@ -70,6 +70,7 @@ class AcceptRequest:
     repositories: Mapping[str, RepositoryRequest | HastewardError]
     wanted: SnapshotFilter
     ids: frozenset[str] = frozenset()
+    #: the configured repositories that were not selected; they are only mentioned in the output
     unread: tuple[str, ...] = ()
 
     @property
@@ -78,9 +79,12 @@ class AcceptRequest:
         return self.wanted.engine, self.wanted.namespace, self.wanted.cluster
 
     def perform(self, run: Execution) -> AcceptData:
-        """Read the gaps, have the plan confirmed, and record the acceptance in each repository.
+        """Mark the gaps in a cluster's backups as intended, after the user has confirmed them.
 
-        A repository that fails does not stop the others.
+        A gap is data that a backup lacks or holds inconsistently, though nobody excluded it. Once it is
+        accepted, it no longer raises alarms or makes backups exit with status 5, and a prune may remove the
+        last backup without the gap. Accepting only adds a record to each repository; a repository that fails
+        does not stop the others.
         """
         usable: dict[str, RepositoryRequest] = {}
         errors: dict[str, HastewardError] = {}
@@ -104,14 +108,14 @@ class AcceptRequest:
                     if not gaps_by_repository:  # all have failed, so there is no partial result
                         raise
 
-        rows = [AcceptedData(name, gaps_data(gaps), None) for name, gaps in gaps_by_repository.items()]
-        rows += [AcceptedData(name, (), error_data(error)) for name, error in errors.items()]
+        rows = [AcceptedData(name, gaps_data(gaps), error=None) for name, gaps in gaps_by_repository.items()]
+        rows += [AcceptedData(name, gaps=(), error=error_data(error)) for name, error in errors.items()]
         return AcceptData(ClusterData.of(cluster), tuple(rows), self.unread, run.dry_run, run.recorder.plan)
 
     def _read_open_gaps(
         self, run: Execution, repositories: Mapping[str, RepositoryRequest], errors: dict[str, HastewardError]
     ) -> tuple[ClusterRef, dict[str, list[BackupGap]]]:
-        """Return the matching cluster, and its gaps that are still to accept by repository name.
+        """Return the matching cluster, and by repository name its gaps (missing data) not yet accepted.
 
         Repositories that cannot be read are added to `errors`. If the cluster or a requested gap is not
         found, the first of these errors is raised, because the failed repository may have it.
@@ -163,9 +167,10 @@ class AcceptRequest:
 def _ask_approval(
     run: Execution, cluster: ClusterRef, gaps_by_repository: Mapping[str, list[BackupGap]]
 ) -> bool:
-    """Show the plan to accept the gaps, and return whether to carry it out.
+    """Show the gaps (data missing from backups) to be accepted as intended; return whether to go ahead.
 
-    Raises Refused if the token is from another plan, so that no gap is accepted unseen.
+    A dry run prints a token for its list of gaps. Raises Refused if ``--confirm`` gives the token of a
+    different list, so that no gap is accepted unseen.
     """
     steps = []
     listed: list[tuple[str, BackupGap]] = []
@@ -207,7 +212,11 @@ class ReadGaps:
     ids: frozenset[str]
 
     def perform(self, run: Execution) -> tuple[set[ClusterRef], list[BackupGap]]:
-        """Return the matching clusters and their gaps with `ids`, or their open gaps if `ids` is empty."""
+        """Return the clusters that match `wanted`, and the gaps (missing data) that their backups record.
+
+        With `ids`, these are the gaps with those ids in any backup; otherwise the current gaps that nobody
+        has accepted yet.
+        """
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
@@ -232,6 +241,9 @@ class RecordAcceptance:
     ids: tuple[str, ...]
 
     def perform(self, run: Execution) -> None:
-        """Store the acceptance as a new record, which also works in an append-only repository."""
+        """Record in the repository that these gaps (data missing from backups) are intended.
+
+        No existing snapshot is changed, so this also works in an append-only repository.
+        """
         repository = run.repository(self.repository)
         record_acceptance(repository, self.cluster, self.ids, run.clock.now(), self.repository.stall_seconds)

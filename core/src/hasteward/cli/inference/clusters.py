@@ -61,7 +61,7 @@ def apply_cluster_table(asked: Invocation, session: Session, environ: Mapping[st
         # the cluster's `context` and `kubeconfig` do not lead to the repository's Secret
         session.use(Settings(combined.all(), settings.file, of_repository=resolve_with(repository)))
     elif _needs_engine(asked.verb, session):
-        engine = Resolved(ENGINE, _discover_engine(session), Origin.TABLE, "discovery")
+        engine = Resolved(ENGINE, _discover_engine(session), Origin.TABLE, place="discovery")
         session.use(resolve_with({ENGINE.name: engine}))
 
 
@@ -90,7 +90,8 @@ def assume_only_cluster(typed: TypedCommand) -> None:
     run = typed.session.execution
     clusters = list(cluster_tables(settings.file, run).values())
     flags = (given.setting for given in settings.all() if given.origin is Origin.FLAG)
-    if len(clusters) != 1 or any(setting.engine and setting.in_file for setting in flags):
+    flags_describe_cluster = any(setting.engine and setting.in_file for setting in flags)
+    if len(clusters) != 1 or flags_describe_cluster:
         return
     # A HASTEWARD_CLUSTER that is set but empty is usually a mistake. Another cluster's data (--from-cluster)
     # is seldom meant to replace that of the only configured cluster.
@@ -163,20 +164,38 @@ def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> di
     `engines` has the options of each installed engine, which the table may set too. NAME is the default for
     the setting `cluster`.
     """
-    named = Resolved(NAME, table.name, Origin.TABLE, str(table), table.name)
     engine = str(table.values.get("engine", "")).lower()
-    # without an engine here, the one at the top of the file applies; accept the options of all engines
-    owners = [name for name in engines if name.lower() == engine] or engines
-    known = dict(CLUSTER_SETTINGS)
-    for owner in owners:
-        known |= {option.name: option for option in engines[owner] if option.in_file}
-    unknown = [key for key in table.values if key.replace("-", "_").lower() not in known]
-    # unknown keys may be options of a disabled engine; only that engine's clusters are refused, later
-    is_off = engine in switched_off()
-    if unknown and engine and not is_off and engine not in map(str.lower, engines):
-        why = f"{table} has no setting {unknown[0]!r}: its engine {engine} is not installed, or is broken"
-        raise table.wrong(unknown[0], why, "hasteward engines", "config.unknown_key")
-    return {"cluster": named} | table.resolved(known, unknown if is_off else ())
+    allowed = _allowed_settings(engine, engines)
+    unknown_keys = [key for key in table.values if key.replace("-", "_").lower() not in allowed]
+    is_engine_missing = bool(engine) and engine not in map(str.lower, engines)
+
+    if engine in switched_off():
+        # Skip unknown keys: they may be options of the disabled engine, and the file must stay usable for
+        # the other clusters.
+        values = table.resolved(allowed, beside=unknown_keys)
+    elif is_engine_missing and unknown_keys:
+        # The key is probably an option of the missing engine, so report that rather than a misspelling.
+        key = unknown_keys[0]
+        why = f"{table} has no setting {key!r}: its engine {engine} is not installed, or is broken"
+        raise table.wrong(key, why, hint="hasteward engines", code="config.unknown_key")
+    else:
+        values = table.resolved(allowed)
+
+    default_name = Resolved(NAME, value=table.name, origin=Origin.TABLE, place=str(table), table=table.name)
+    return {"cluster": default_name} | values
+
+
+def _allowed_settings(engine: str, engines: Mapping[str, Sequence[Setting]]) -> dict[str, Setting]:
+    """Return the settings that a ``[clusters.NAME]`` may have: the common ones and its `engine`'s options.
+
+    If `engine` is not among the installed `engines`, the options of all of them are allowed. In particular,
+    it is "" for a table that inherits its engine from the top of the file.
+    """
+    matching = [name for name in engines if name.lower() == engine]
+    allowed = dict(CLUSTER_SETTINGS)
+    for name in matching or engines:
+        allowed |= {option.name: option for option in engines[name] if option.in_file}
+    return allowed
 
 
 def cluster_inputs(table: Table, run: Execution) -> Inputs:
@@ -218,10 +237,10 @@ def uncovered_data(inputs: Inputs) -> list[Uncovered]:
 
 
 def _table_values(typed: Settings, clusters: Mapping[str, Table], run: Execution) -> dict[str, Resolved]:
-    """Return the values of the table that ``--cluster`` names.
+    """Return the values of the configuration's ``[clusters.NAME]`` that ``--cluster`` names.
 
-    The result is empty if there is no such table, or (with a warning) if another cluster of the same name may
-    be meant.
+    The result is empty if there is no such table. It is also empty, with a warning, if the `typed` settings
+    may mean another cluster of the same name, for example in another namespace.
     """
     table = clusters.get(typed.text(NAME.name))
     if table is None:
@@ -292,9 +311,8 @@ def _describe_ambiguity(typed: Settings, configured: Inputs) -> str:
     for table in tables(typed.file, "clusters").values():
         if table.values.get(NAME.name) == typed.text(NAME.name):
             other = cluster_inputs(table, configured.execution)
-            if _location_values(other) != _location_values(configured) and not _conflicting_setting(
-                typed, other
-            ):
+            is_elsewhere = _location_values(other) != _location_values(configured)
+            if is_elsewhere and not _conflicting_setting(typed, other):
                 return f"the flags also fit {table}; without --engine, --cluster names the table"
     return ""
 
@@ -330,21 +348,23 @@ def _discover_engine(inputs: Inputs) -> str:
         for engine in run.plugins.engines.values()
         if isinstance(engine.info.capability(Capability.DISCOVER), Supported)
     ]
-    clusters, unread = Search(inputs.access, inputs.namespace, inputs.engine_options()).all(run, engines)
+    clusters, listing_failures = Search(inputs.access, inputs.namespace, inputs.engine_options()).all(
+        run, engines
+    )
     owners = sorted({engine.info.name for engine, candidate in clusters if candidate.cluster.name == name})
-    off = [entry.name for entry in run.plugins.off if entry.group == ENGINE_GROUP]
-    if len(owners) == 1 and not (unread or run.plugins.broken or off):
+    disabled_engines = [entry.name for entry in run.plugins.off if entry.group == ENGINE_GROUP]
+    if len(owners) == 1 and not (listing_failures or run.plugins.broken or disabled_engines):
         return owners[0]
     where = f"{name!r} in namespace {inputs.namespace}"
     if len(owners) > 1:
         why = f"{' and '.join(owners)} each have a cluster {where}"
-    elif unread:
-        failed_engine, failure = unread[0]
+    elif listing_failures:
+        failed_engine, failure = listing_failures[0]
         why = f"the clusters of {failed_engine.info.name} cannot be listed: {failure.reason}"
     elif run.plugins.broken:
         why = f"{run.plugins.broken[0].name} could not be loaded, and may have a cluster {where}"
-    elif off:
-        why = f"{off[0]} is switched off, and may have a cluster {where}"
+    elif disabled_engines:
+        why = f"{disabled_engines[0]} is switched off, and may have a cluster {where}"
     else:
         why = f"no engine lists a cluster {where}"
         if names := sorted({listed.cluster.name for _, listed in clusters}):

@@ -28,7 +28,10 @@ def namespaces_of(inputs: Inputs) -> list[str]:
 
 
 def assume_namespace(typed: TypedCommand) -> None:
-    """Assume the only namespace that has the cluster, unless the kubeconfig's context has a namespace."""
+    """Fill in a missing ``--namespace`` if exactly one namespace has a cluster of the given name.
+
+    Nothing is searched if the kubeconfig's context already sets a namespace.
+    """
     session = typed.session
     if not typed.needs_cluster or not typed.omits("namespace") or session.namespace:
         return
@@ -49,7 +52,7 @@ def assume_policy_repository(typed: TypedCommand) -> None:
     verb = typed.asked.verb
     if not verb.opens_repository(session.settings) or (verb.repository_on_demand and typed.needs_cluster):
         return  # such a command calls `find_policy` itself
-    if with_default_repository(typed).text("backups_path") or _is_table_of_a_host(session):
+    if with_default_repository(typed).text("backups_path") or _is_configured_on_host(session):
         return
     policy = None
     try:
@@ -86,11 +89,11 @@ def _assume_only_repository(typed: TypedCommand) -> None:
         session.journal.emit(StepDone("repository", f"{locations[0]}, the only one there is"))
 
 
-def _is_table_of_a_host(inputs: Inputs) -> bool:
-    """Return whether the cluster comes from a table that reaches it without Kubernetes.
+def _is_configured_on_host(inputs: Inputs) -> bool:
+    """Return whether the cluster is a configured ``[clusters.NAME]`` on a host, outside Kubernetes.
 
-    A command such as prune has no ``--via``, and must not confuse that cluster with a Kubernetes cluster of
-    the same name.
+    The table's `via` says so, and is read directly because commands such as prune have no ``--via``. Such a
+    cluster must not get the backup policy of a Kubernetes cluster with the same name.
     """
     name = inputs.settings.resolved("cluster").table
     if not name:
@@ -111,7 +114,7 @@ def apply_declared_options(typed: TypedCommand) -> None:
     """
     session = typed.session
     settings = session.settings
-    if not (typed.needs_cluster and _lacks_kind_of_data(typed) and session.namespace):
+    if not (typed.needs_cluster and _lacks_required_option(typed) and session.namespace):
         return
     name = settings.text("cluster")
     engine = settings.text("engine")
@@ -130,7 +133,7 @@ def apply_declared_options(typed: TypedCommand) -> None:
     session.use(Settings((*settings.all(), *declared), settings.file, settings.of_repository))
 
 
-def _lacks_kind_of_data(typed: TypedCommand) -> bool:
+def _lacks_required_option(typed: TypedCommand) -> bool:
     """Return whether the engine needs more options, such as ``--db-type``, to know what data to handle.
 
     The engine's `layout` is the test: it raises if such an option is missing. Options that were only inferred

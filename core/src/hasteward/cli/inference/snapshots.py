@@ -34,7 +34,7 @@ def assume_from_snapshot(typed: TypedCommand) -> None:
     """Infer missing flags from the snapshot id. If no flag is missing, the repository is not read."""
     if typed.asked.verb.every_setting or "backups_path" not in typed.session.settings:
         return
-    _assume_only_declared(typed)
+    _assume_only_repository(typed)
     if typed.ids:
         _assume_from_id(typed)
 
@@ -69,10 +69,11 @@ def _assume_cluster(typed: TypedCommand, snapshot: Snapshot, member: str) -> Non
     names = names_of(snapshot)
     given = [name for name in names if settings.resolved(name).origin in {Origin.FLAG, Origin.ENVIRONMENT}]
     if settings.text("cluster") and typed.changes_data and _has_location(session):
-        kind = {name: value for name, value in _implied_options(typed, snapshot).items() if typed.omits(name)}
-        typed.assume(kind | {"engine": settings.text("engine") or snapshot.tags.engine})
+        options = _implied_options(typed, snapshot)
+        missing_options = {name: value for name, value in options.items() if typed.omits(name)}
+        typed.assume(missing_options | {"engine": settings.text("engine") or snapshot.tags.engine})
     elif settings.text("cluster") not in {"", snapshot.tags.cluster}:
-        return
+        return  # the user has named another cluster, about which the snapshot says nothing
     elif any(settings.text(name) != names[name] for name in given):
         raise InvalidInput(
             f"snapshot {snapshot.short_id} is of {full_cluster_name(snapshot)}", code="snapshot.other"
@@ -109,17 +110,18 @@ def _is_incomplete(typed: TypedCommand) -> bool:
         return False
     if not settings.text("engine"):
         # The engine of a restore's target in Kubernetes is discovered there, not taken from the snapshot.
-        is_listed = session.via is None and session.namespace and not session.without_kubernetes
-        return not (typed.changes_data and is_listed)
+        is_in_kubernetes = session.via is None and session.namespace and not session.without_kubernetes
+        return not (typed.changes_data and is_in_kubernetes)
     try:
+        # Called only as a test: `layout` raises if a required option, such as --db-type, is missing.
         session.execution.plugins.engine(settings.text("engine")).layout(settings.options())
     except InvalidInput as error:
         return error.code == "setting.missing"
     return not session.namespace
 
 
-def _assume_only_declared(typed: TypedCommand) -> None:
-    """If no repository is set and plugins declare exactly one, assume it, as `get backups` does."""
+def _assume_only_repository(typed: TypedCommand) -> None:
+    """Fill in a missing ``--backups-path`` if plugins know only one repository, like a BackupRepository."""
     if typed.asked.verb.opens_repository(typed.session.settings):
         names = declared_repositories(Inputs(with_default_repository(typed), typed.session.execution))
         if len(names) == 1:
@@ -203,10 +205,10 @@ def _implied_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flag
     """
     session = typed.session
     flags = _implied_options(typed, snapshot)
-    of_a_host = snapshot.is_tree or member == str(HostRef()) or _is_of_this_host(snapshot)
-    can_be_local = session.execution.plugins.engine(snapshot.tags.engine).info.via
-    has_no_place = typed.settings({}).resolved("via").value is None
-    if can_be_local and has_no_place and (of_a_host or session.without_kubernetes):
+    made_outside_kubernetes = snapshot.is_tree or member == str(HostRef()) or _is_of_this_host(snapshot)
+    engine_supports_via = session.execution.plugins.engine(snapshot.tags.engine).info.via
+    via_is_unset = typed.settings({}).resolved("via").value is None
+    if engine_supports_via and via_is_unset and (made_outside_kubernetes or session.without_kubernetes):
         flags["via"] = ""
     return flags | names_of(snapshot)
 
@@ -251,9 +253,9 @@ def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> F
     the snapshot was taken from, "" if unknown.
     """
     flags = _implied_flags(typed, snapshot, member)
-    if named := _table_flags(typed, snapshot):
+    if configured := _table_flags(typed, snapshot):
         flags.pop("via", None)
-        return flags | named[0]
+        return flags | configured[0]
     return flags
 
 
@@ -265,16 +267,16 @@ def _infer_target(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags
     InvalidInput is raised: equal names alone could select the wrong server.
     """
     run = typed.session.execution
-    named = _table_flags(typed, snapshot)
+    configured_targets = _table_flags(typed, snapshot)
     flags = _target_flags(typed, snapshot, member)
     if not typed.asked.given.get("from_cluster"):
         run.notes += (
             f"the target is {full_cluster_name(snapshot)}, because snapshot {snapshot.short_id} is of it",
         )
-        if len(named) == 1:
+        if len(configured_targets) == 1:
             instance = {"instance": flags["instance"]} if "instance" in flags else {}
-            return named[0] | instance
-        if not named and _is_source(Inputs(typed.settings(flags), run), snapshot, member):
+            return configured_targets[0] | instance
+        if not configured_targets and _is_source(Inputs(typed.settings(flags), run), snapshot, member):
             return flags
     raise InvalidInput(
         f"snapshot {snapshot.short_id} is of {full_cluster_name(snapshot)}; say where to restore it",
@@ -309,8 +311,8 @@ def restore_hint(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> s
     Kubernetes, the original place on this host, or a copy of another host's data. `member` is the pod or host
     that the snapshot was taken from, "" if unknown.
     """
-    if named := _table_flags(typed, snapshot):
-        return "\n".join(map(typed.suggest, named))
+    if configured_targets := _table_flags(typed, snapshot):
+        return "\n".join(map(typed.suggest, configured_targets))
     session = typed.session
     flags = _target_flags(typed, snapshot, member)
     target = Inputs(typed.settings(flags | {"namespace": None}), session.execution)
@@ -325,7 +327,7 @@ def restore_hint(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> s
     hint = f"as a copy on {target.via}\n{typed.suggest(flags)}"
     if session.settings.file.path:
         return hint
-    words = Inputs(with_default_repository(typed), session.execution).repository().words
+    repository_flags = Inputs(with_default_repository(typed), session.execution).repository().words
     host = tag_text(snapshot.tags.host) or snapshot.tags.namespace
-    bring_back = shlex.join(["hasteward", "config", "init", "--from-host", host, *words])
-    return f"{hint}\nif this host replaces {host}\n{bring_back}"
+    init_command = shlex.join(["hasteward", "config", "init", "--from-host", host, *repository_flags])
+    return f"{hint}\nif this host replaces {host}\n{init_command}"

@@ -79,7 +79,7 @@ def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Ca
             while answer is None:
                 expired = time.monotonic() >= deadline
                 if stopped and expired:
-                    break
+                    break  # the time for its cleanup is over too
                 if not stopped and (expired or stop()):
                     stopped = True
                     timed_out = expired

@@ -72,7 +72,7 @@ class JobsRequest:
         job that another process has locked fails. A dry run leaves out the commands that have no plan to
         show.
         """
-        run_pending_hooks(run)
+        run_pending_hooks(run)  # the `after_backup` programs that killed backups have not run
         runner = _JobRunner(self, run)
         watching = self.alarm.watching() if self.alarm else nullcontext()
         with self._locked(run) as refused, watching, suppress(KeyboardInterrupt):
@@ -122,6 +122,7 @@ class _JobRunner:
         self._request = request
         self._run = run
         self._jobs = request.jobs
+        #: the result of each finished job, by its index in `_jobs`
         self._answers: dict[int, Envelope] = {}
         self._stopping = request.shared.scheduler.stopping if request.shared else threading.Event()
 
@@ -144,8 +145,11 @@ class _JobRunner:
             self._finish(index, self._run_in_process(failing_job), remember=remember)
 
     def run_job(self, indexes: Sequence[int]) -> None:
-        """Run one job for all its clusters, between its hooks."""
-        indexes = self._skip_where_asked(indexes)
+        """Run one configured job between its hooks. `indexes` are its entries, per cluster and repository.
+
+        If the `pre_hook` refuses, these entries fail without running; the error and post hooks still run.
+        """
+        indexes = self._skip_jobs_done_elsewhere(indexes)
         if not indexes:
             return
         job = self._jobs[indexes[0]]
@@ -161,10 +165,11 @@ class _JobRunner:
         finally:
             self._run_closing_hooks(job, info, self.data(indexes))
 
-    def _skip_where_asked(self, indexes: Sequence[int]) -> list[int]:
-        """Finish the jobs that are left to another machine as skipped, and return the indexes of the rest.
+    def _skip_jobs_done_elsewhere(self, indexes: Sequence[int]) -> list[int]:
+        """Skip the jobs that another machine does, such as the primary; return the remaining indexes.
 
-        A skipped job gets no run of its own, because its hooks and observers would take that for a success.
+        The result of a skipped job is built here without starting a run, which its hooks and observers would
+        take for a success.
         """
         outer = self._run
         remaining = []
@@ -241,6 +246,7 @@ class _JobRunner:
         scheduler = shared.scheduler if shared else Scheduler(self._request.parallel, self._run.clock)
         waiting = iter(indexes)
         finished = {index: threading.Event() for index in indexes}
+        # the bytes done and expected for each job, from which one progress bar is shown for all
         transferred: dict[int, int] = dict.fromkeys(indexes, 0)
         estimates: dict[int, int] = {}
         self._run.recorder.reset_estimates()
@@ -301,13 +307,13 @@ class _JobRunner:
         monotonic_start = self._run.clock.monotonic()
         outer.recorder.emit(PhaseStarted("job", str(job)))
         can_use_child = outer.world.child_processes and not isinstance(job.request, HastewardError)
-        order = pickle_job(job, outer, verbose=self._request.verbose) if can_use_child else None
-        if order is None:
+        pickled_job = pickle_job(job, outer, verbose=self._request.verbose) if can_use_child else None
+        if pickled_job is None:
             if can_use_child:
                 reporter.emit(Warned("job.unlimited", "its command cannot be stopped, nor given a timeout"))
             return self._run_in_process(job, reporter)
         try:
-            return run_in_child(order, reporter, job.limits.timeout, self._stopping.is_set)
+            return run_in_child(pickled_job, reporter, job.limits.timeout, self._stopping.is_set)
         except Exception as error:  # noqa: BLE001  the outermost frame of this thread
             run_pending_hooks(outer)  # a killed backup has not run its `after_backup` program
             # Build the answer directly. A new run would announce the job to the observers a second time.

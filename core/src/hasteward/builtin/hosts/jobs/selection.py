@@ -61,9 +61,9 @@ def work(inputs: Inputs) -> Work:
         elif settings.flag("failed"):
             planned = [entry for entry in planned if JobHistory(entry.key).has_failed()]
         if planned and not (by_schedule or run.dry_run):
-            _require_any_free(inputs, locks, planned)
+            _refuse_if_all_running(inputs, locks, planned)
     except HastewardError:
-        _begin(inputs)  # so that the error hook and the notifications report an invalid file
+        _begin(inputs)  # so that the error hook and the notifications report the error
         raise
     if by_schedule and not planned:
         remind(inputs, file)
@@ -81,21 +81,27 @@ def _begin(inputs: Inputs) -> None:
         alarm.set_observed()
 
 
-def _require_any_free(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:
-    """Raise Refused if another run has locked all these jobs.
+def _refuse_if_all_running(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:
+    """Raise Refused if every planned job is already locked by another process.
 
-    This run's `pre_hook` is switched off first, so that it cannot disturb what the other run's hook has
-    prepared.
+    The caller catches the error and still begins the run, so that the error hook and notifications report it.
+    Beginning a run also starts its `pre_hook`, which could disturb the other process, for example by
+    mounting its disk again. So that hook is removed before raising.
     """
-    refusals = [locks.refusal(name) for name in dict.fromkeys(entry.job.name for entry in planned)]
+    job_names = dict.fromkeys(entry.job.name for entry in planned)
+    refusals = [locks.refusal(name) for name in job_names]
     if refusals[0] and all(refusals):
         run = inputs.execution
-        given = inputs.settings
-        values = (
-            replace(value, value=()) if value.setting.name == "pre_hook" else value for value in given.all()
-        )
-        run.world = replace(run.world, settings=Settings(values, given.file))
+        run.world = replace(run.world, settings=_without_pre_hook(inputs.settings))
         raise refusals[0]
+
+
+def _without_pre_hook(settings: Settings) -> Settings:
+    """Return a copy of the settings in which `pre_hook` names no program."""
+    values = (
+        replace(value, value=()) if value.setting.name == "pre_hook" else value for value in settings.all()
+    )
+    return Settings(values, settings.file)
 
 
 def select_due_jobs(
@@ -111,24 +117,24 @@ def select_due_jobs(
     because the jobs would then stay due for ever.
     """
     due_jobs = []
-    killed_again = []
+    repeatedly_killed = []
     for entry in planned:
         history = JobHistory(entry.key)
         if not dry_run:
             history.record_death(now)
         last = history.last()
-        time = next_time(entry.job.schedule, last, now)
-        if time is None or (time > now and not _owes_skipped_backup(entry, last, run)):
+        due_at = next_time(entry.job.schedule, last, now)
+        if due_at is None or (due_at > now and not _owes_skipped_backup(entry, last, run)):
             continue
         folder = history.file.path().parent
         if not os.access(folder, os.W_OK):
             raise unwritable(folder, PermissionError(0, "Permission denied"))
         if last and last.error == KILLED and last.failures > 1:
-            killed_again.append((last.begun, entry))
+            repeatedly_killed.append((last.begun, entry))
         else:
             due_jobs.append(entry)
-    if killed_again:
-        _begun, longest_waiting = min(killed_again, key=lambda death: death[0])
+    if repeatedly_killed:
+        _begun, longest_waiting = min(repeatedly_killed, key=lambda death: death[0])
         due_jobs.append(longest_waiting)
     return due_jobs
 

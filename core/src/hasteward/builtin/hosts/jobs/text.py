@@ -71,7 +71,7 @@ def jobs_text(
 
 
 def _is_well(answer: Envelope) -> bool:
-    """Whether the job has succeeded, and all its gaps are accepted."""
+    """Whether the job has succeeded, and reports no gap (missing data) that the user has not accepted."""
     return answer.success and all(gap.accepted for gap in gaps_of(answer))
 
 

@@ -76,9 +76,14 @@ _TRIAGE_EVENTS = {
     TriageState.UNKNOWN: "Unknown",
 }
 _MAX_TRIAGE_REASON = 1000
-#: Events expire after an hour, so the Events about broken promises are repeated
+#: Events expire after an hour, so the Events about lasting problems are repeated
 _EVENT_INTERVAL = timedelta(minutes=50)
-_EVENTS = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten", GAP: "BackupGap", SPACE: "NearlyFull"}
+_EVENTS_BY_TOPIC = {
+    POLICY: "ProtectionLost",
+    STATUS: "StatusNotWritten",
+    GAP: "BackupGap",
+    SPACE: "NearlyFull",
+}
 _DEAD_RUN_EVENTS = {
     FAILOVER_OFF: "FailoverOff",
     INTERRUPTED: "RepairInterrupted",
@@ -94,12 +99,20 @@ class _PublishedReason(NamedTuple):
 
 
 def _event_for_reason(reason: Reason) -> EventText:
-    """Return the warning Event for a broken promise, a nearly full repository or a dead run."""
+    """Return the name and message of the Kubernetes warning Event for a cluster's or repository's problem.
+
+    `reason.about` is the topic, such as free space or a kind of task; `reason.next` is the command to run.
+    """
+    suggested_command = f"   [{reason.next}]"
     if reason.code in _DEAD_RUN_EVENTS:
-        return EventText(_DEAD_RUN_EVENTS[reason.code], f"{reason.text}   [{reason.next}]", warning=True)
-    name = _EVENTS.get(reason.about, f"{camel_case(reason.about)}Overdue")
-    command = f"   [{reason.next}]" if reason.about == SPACE else ""
-    return EventText(name, with_hint(reason.text, reason.hint) + command, warning=True)
+        # A killed run has left something behind, such as disabled failover.
+        return EventText(_DEAD_RUN_EVENTS[reason.code], reason.text + suggested_command, warning=True)
+    # A scheduled task that has not succeeded in time gets a name such as "BackupOverdue".
+    name = _EVENTS_BY_TOPIC.get(reason.about, f"{camel_case(reason.about)}Overdue")
+    message = with_hint(reason.text, reason.hint)
+    if reason.about == SPACE:
+        message += suggested_command
+    return EventText(name, message, warning=True)
 
 
 def _may_be_transient(reason: Reason, now: datetime) -> bool:
@@ -107,8 +120,8 @@ def _may_be_transient(reason: Reason, now: datetime) -> bool:
 
     That is so while a retry is pending, and for the time `PATIENCE` after something has become unknown.
     """
-    missing = reason.unread or reason.code == "health.unknown"
-    return reason.retrying or (missing and now < reason.since + PATIENCE)
+    is_unknown = reason.unread or reason.code == "health.unknown"
+    return reason.retrying or (is_unknown and now < reason.since + PATIENCE)
 
 
 def _backup_overdue_since(records: Records, reasons: Collection[Reason]) -> datetime | None:
@@ -128,7 +141,7 @@ class Announcer:
     """Publishes what the operator finds and does. No method raises.
 
     Objects are only written by `flush`, so that no task waits for a write. Events are written immediately,
-    except the Events about broken promises. Up to `at_once` writes are sent at the same time.
+    except the Events about lasting problems. Up to `at_once` writes are sent at the same time.
     """
 
     def __init__(
@@ -154,6 +167,7 @@ class Announcer:
         self._reporter = reporter
         self.at_once = at_once
         self._messenger = messenger
+        #: the managed clusters at the last `update_clusters`, to notice which have gone
         self._known: frozenset[ClusterRef] = frozenset()
         #: the problems already published, so that none is repeated: of the clusters' policies, and all others
         self._policy_problems: set[tuple[ClusterRef, str]] = set()
@@ -171,8 +185,10 @@ class Announcer:
         self._dropped: dict[ClusterRef, tuple[str, str]] = {}
         #: the gaps of each cluster's last backup that are accepted in its repository, rather than closed
         self._accepted: dict[Subject, list[str]] = {}
+        #: each BackupPolicy by name, with the reason why it is invalid or ""
         self._policies: Mapping[str, tuple[Json, str]] = {}
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
+        #: the engines whose clusters cannot be listed, each with its error
         self._unlisted: list[Json] = []
         self._policies_changed = False
         #: the last triage result of each cluster, and its reason; the annotations may be older
@@ -287,7 +303,7 @@ class Announcer:
                 self._messenger.notice(notice, policies=())
 
     def _queue_policy_statuses(self, now: datetime) -> None:
-        """Queue the status of each BackupPolicy: its validity, number of clusters and broken promises."""
+        """Queue the status of each BackupPolicy: its validity, number of clusters and their problems."""
         cluster_counts: Counter[str] = Counter()
         subjects_with_reasons: defaultdict[str, set[Subject]] = defaultdict(set)
         for cluster, managed in self._managed.items():
@@ -410,13 +426,13 @@ class Announcer:
             self._cluster_event(managed, EventText("NotRepairedYet", f"{reason}   [{command}]"))
         self._not_repaired[cluster] = reason
 
-    # -- promises ----------------------------------------------------------------------------------------
+    # -- scheduled work and problems ---------------------------------------------------------------------
 
     def recorded(self, managed: ManagedCluster, records: Records, reasons: Collection[Reason]) -> None:
-        """Publish the records of a cluster's scheduled tasks as an annotation, if they have changed.
+        """Store the state of a cluster's scheduled tasks (`records`) in an annotation, if it has changed.
 
-        Also set the metric for an overdue backup, from the records and from the `reasons` why the cluster
-        needs attention.
+        Also set the metric for an overdue backup, from the records' due times and errors, and from the
+        `reasons` why the cluster needs attention.
         """
         cluster = managed.found.cluster
         text = annotation_of(records, str(cluster))
@@ -432,7 +448,7 @@ class Announcer:
         self._metrics.backup_due(cluster, _backup_overdue_since(records, reasons))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
-        """Whether the object of a cluster shows the records that were published last.
+        """Whether the cluster's annotation shows the state of its scheduled tasks as `recorded` last set it.
 
         If not, the write is still pending, or somebody has changed the annotation.
         """
@@ -455,6 +471,7 @@ class Announcer:
             key: tuple[str, ...] = reason.about, reason.repository, reason.code, item
             # Events expire, so they are repeated at intervals. For a new reason, the Event is due at once.
             previous, last_event = before.get(key, _PublishedReason(reason, last_event=now - _EVENT_INTERVAL))
+            # Events are for scheduled work that was not done, low space, and what killed runs have left.
             # `triaged` writes the Events about health.
             has_event = breaks_promise(reason) or reason.about == SPACE or reason.code in _DEAD_RUN_EVENTS
             if abs(now - last_event) >= _EVENT_INTERVAL and has_event:
@@ -473,10 +490,15 @@ class Announcer:
             self._notify(self._messenger, subject, current, now)
 
     def _notify(self, messenger: Messenger, subject: Subject, reasons: list[Reason], now: datetime) -> None:
-        """Notify about a subject's health problems and broken promises, unless they may be transient."""
+        """Pass the current problems of a cluster or repository to the messenger, except transient ones.
+
+        They go in two groups, each replacing its earlier list: the health of the database, and all other
+        problems ("promises"), such as an overdue backup. A problem that is no longer listed counts as
+        resolved.
+        """
         managed = None if isinstance(subject, str) else self._managed.get(subject)
         policies = self.policies_of(subject)
-        accepted = managed.policy.accepted if managed else ()
+        accepted_in_policy = managed.policy.accepted if managed else ()
         health = [reason for reason in reasons if reason.about == HEALTH]
         # a cluster whose health has become unknown must not be reported as recovered
         if not any(_may_be_transient(reason, now) for reason in health):
@@ -485,8 +507,9 @@ class Announcer:
             reason for reason in reasons if reason.about != HEALTH and not _may_be_transient(reason, now)
         )
         parts = [reason_part(subject, reason) for reason in others]
-        # The ids of accepted gaps are passed so that these are reported as accepted, and not as fixed.
-        messenger.update(subject, "promises", parts, policies, (*accepted, *self._accepted.get(subject, ())))
+        # A gap (data missing from a backup) that the user has accepted must not be reported as fixed.
+        accepted_gaps = (*accepted_in_policy, *self._accepted.get(subject, ()))
+        messenger.update(subject, "promises", parts, policies, accepted=accepted_gaps)
 
     def policies_of(self, subject: Subject) -> set[str]:
         """Return the names of the active policies of a cluster, or of the clusters that use a repository.
@@ -532,6 +555,7 @@ class Announcer:
         `managed` is None if the task is about a repository, or the cluster is no longer managed.
         """
         self._update_task_metrics(task, outcome, managed)
+        # A backup that lacks data (a gap) is pinged as a failure, unless the user has accepted that.
         has_gap = managed and open_gaps(gaps_of(outcome.facts), managed.policy)
         self._ping(task, "" if outcome.is_done and not has_gap else "/fail")
         if managed and task.kind is TaskKind.BACKUP:

@@ -65,8 +65,9 @@ class Messenger:
         self._forgotten_keys: set[str] = set()
         #: by URL, what was sent and what is still to be sent
         self._news: dict[str, NotificationState] = {}
+        #: the pings to send: the backup task, its policy's name, and the suffix for the URL
         self._pings: deque[tuple[Task, str, str]] = deque(maxlen=_MAX_PINGS)
-        self._stops = (
+        self._stop_functions = (
             clock.every(_GATHER_SECONDS, self._send_notifications),
             clock.every(_PING_SECONDS, self._send_pings),
         )
@@ -74,7 +75,7 @@ class Messenger:
     def close(self) -> None:
         """Stop sending."""
         self._pings.clear()
-        for stop in self._stops:
+        for stop in self._stop_functions:
             stop()
 
     def update(
@@ -87,9 +88,9 @@ class Messenger:
     ) -> None:
         """Set the problems of a cluster or repository, and report those that have gone as resolved.
 
-        `failing` replaces the earlier problems of the same `aspect`, which is health or promises. `policies`
-        name the BackupPolicies whose URLs are notified. A gap whose id is in `accepted` is reported as
-        accepted instead of resolved.
+        `failing` replaces the earlier problems of the same `aspect`: "health", or "promises" for all others,
+        such as an overdue backup. `policies` name the BackupPolicies whose URLs are notified. A gap (data
+        missing from a backup) whose id is in `accepted` is reported as accepted instead of resolved.
 
         Without `policies`, the subject is no longer managed. Then a problem that disappears is dropped
         silently, and a problem that remains goes to the same URLs as before.

@@ -31,7 +31,9 @@ class Outbox(Generic[KeyT]):
 
     def __init__(self, at_once: int) -> None:
         self._at_once = at_once
+        #: the writes for the next `flush`
         self._waiting: dict[KeyT, Callable[[], None]] = {}
+        #: the writes that have failed, and wait for their timer in `_retries`
         self._delayed: dict[KeyT, Callable[[], None]] = {}
         self._retries: Timers[KeyT] = Timers()
         self.failures: dict[KeyT, WriteFailure] = {}

@@ -27,10 +27,11 @@ _MAX_EXPLAINED = 10
 def policy_status(
     body: Json, clusters: int, problem: str, now: datetime, reasons: Sequence[tuple[str, Reason]] = ()
 ) -> Json:
-    """Return the status of a BackupPolicy, with the conditions Ready, Kept and NeedsAttention.
+    """Return the status of the BackupPolicy `body`, with the conditions Ready, Kept and NeedsAttention.
 
-    `clusters` is the number of its clusters. `problem` is "" if the policy is valid. `reasons` say why its
-    clusters and repositories need attention, each with the name of the cluster or repository.
+    Ready means that the policy is valid (`problem` is ""), and Kept that the work it schedules is done in
+    time. `clusters` is the number of its clusters. `reasons` say why its clusters and repositories need
+    attention, each with the name of the cluster or repository.
     """
     status = {"clusters": clusters, **_ready_fields(body, problem, now)}
     # the clusters that cannot be listed may have any policy
@@ -40,8 +41,9 @@ def policy_status(
         # the policy's last valid values apply only until the operator restarts
         (invalid,) = attention_reasons([not_carried_out("policy.gone", problem, SHOW_POLICIES)], now)
         reasons = [("", invalid), *reasons]
-    status["conditions"].append(_true_unless_problem(body, "Kept", "Broken", texts, now))
+    status["conditions"].append(_true_unless_problem(body, "Kept", reason="Broken", problem=texts, now=now))
     status["conditions"].append(_attention_condition(body, reasons, now))
+    # the clusters and repositories to whose own objects the operator cannot write
     unwritten = [{"name": name, "message": why.text} for name, why in reasons if why.about == STATUS]
     if unwritten or "unwritten" in (body.get("status") or {}):
         status["unwritten"] = unwritten[:_MAX_NAMED]
@@ -111,7 +113,8 @@ def _ready_fields(body: Json, problem: str, now: datetime) -> Json:
     """
     generation = body["metadata"].get("generation")
     observed = {} if generation is None else {"observedGeneration": generation}
-    return {"conditions": [_true_unless_problem(body, "Ready", "Failed", problem, now)], **observed}
+    ready = _true_unless_problem(body, "Ready", reason="Failed", problem=problem, now=now)
+    return {"conditions": [ready], **observed}
 
 
 def _true_unless_problem(body: Json, name: str, reason: str, problem: str, now: datetime) -> Json:

@@ -113,7 +113,8 @@ class Jobs:
         self.names = tuple(self._jobs)
         #: why the file cannot be read again, while ``serve --local`` goes on with these jobs
         self.reload_error = ""
-        self._top = resolve_job((*TIMING, setting_of(HOOK_TIMEOUT)), {}, os.environ, self._file)
+        #: the defaults for all jobs, from the top of the file: schedule, time zone and hook timeout
+        self._defaults = resolve_job((*TIMING, setting_of(HOOK_TIMEOUT)), {}, os.environ, self._file)
         #: the values of each table; tables that no job uses are checked too
         self._table_values = {str(table): cluster_values(table, engines) for table in self._clusters.values()}
         self._table_values |= {
@@ -206,14 +207,14 @@ class Jobs:
             raise table.wrong(
                 "command",
                 f"{command!r} cannot be run as a job",
-                f"set command to one of {', '.join(job_commands)}",
-                "config.unknown_name",
+                hint=f"set command to one of {', '.join(job_commands)}",
+                code="config.unknown_name",
             )
         # The allowed keys that are not settings. "clusters" needs a command that has --cluster (NAME).
-        referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
+        extra_keys = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
         # If a command's option has the name of a job's own key, the option wins, except for "schedule".
         known = JOB_SETTINGS | self._options(command, verb) | {"schedule": JOB_SETTINGS["schedule"]}
-        job = self._build_job(table, command, verb, table.resolved(known, referring))
+        job = self._build_job(table, command, verb, table.resolved(known, beside=extra_keys))
         settings = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
         native = command == "verify" and settings.text("verify_method") == "native"
         return replace(job, verifies_natively=native), settings
@@ -227,7 +228,11 @@ class Jobs:
     def _build_job(
         self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]
     ) -> _JobTable:
-        """Build a job from its table's values, separating its own keys from the options of its command."""
+        """Build a job from the `values` of its ``[jobs.NAME]``.
+
+        The keys in `JOB_SETTINGS` (schedule, limits, hooks) control the job itself. All others are passed as
+        options to its `command`, which `verb` declares.
+        """
         given = {name: value for name, value in values.items() if value.setting is JOB_SETTINGS.get(name)}
         own = Settings(
             (
@@ -241,16 +246,16 @@ class Jobs:
         all_clusters = "all_clusters" in given and own.flag("all_clusters")
         if all_clusters and (verb.about_cluster or "clusters" in table.values):
             why = "all_clusters is only for a job on a repository, such as a prune, that names no clusters"
-            raise table.wrong("all_clusters", why, "remove the line", "setting.conflict")
+            raise table.wrong("all_clusters", why, hint="remove the line", code="setting.conflict")
         hooks = {moment: own.items(f"{moment}_hook") for moment in HookStage}
-        hook_settings = own if "hook_timeout" in given else self._top
-        sets_default_schedule = self._top.resolved("default_schedule").origin is not Origin.DEFAULT
+        hook_settings = own if "hook_timeout" in given else self._defaults
+        sets_default_schedule = self._defaults.resolved("default_schedule").origin is not Origin.DEFAULT
         return _JobTable(
             name=table.name,
             command=command,
             verb=verb,
             options={name: value for name, value in values.items() if name not in given},
-            schedule=schedule_of(table, given.get("schedule"), self._top, self._run.clock.now()),
+            schedule=schedule_of(table, given.get("schedule"), self._defaults, self._run.clock.now()),
             scheduled="schedule" in given or sets_default_schedule,
             limits=Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
             programs={moment: argv for moment, argv in hooks.items() if argv},
@@ -338,10 +343,13 @@ class Jobs:
             if NAME in job.verb.settings and not refs and not job.all_clusters:
                 former = FormerClusters(self.path, dry_run=run.dry_run)
                 former.refuse_widening(job=job.name, command=job.command, repository=planned.repository)
+            # A command on a repository, such as a prune, is limited to the backups of the job's clusters.
             limits = () if job.verb.about_cluster else refs
-            zone = self._top.text("time_zone")
+            zone = self._defaults.text("time_zone")
             work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
-            request = self._each_series(planned, work.request) if job.command == "verify" else work.request
+            request = (
+                self._verify_each_series(planned, work.request) if job.command == "verify" else work.request
+            )
             text = work.text
         except HastewardError as error:
             request = error
@@ -376,7 +384,10 @@ class Jobs:
         return JobView(runnable, text, complete, keys)
 
     def _deciding_clusters(self, planned: PlannedJob) -> Sequence[Settings | Table]:
-        """Return the clusters that decide whether the job is skipped: its own, or else all of the file."""
+        """Return the clusters to ask whether this machine should skip the job, as a standby does.
+
+        These are the job's clusters, or all configured clusters if it has none.
+        """
         if planned.job.verb.about_cluster:
             return [planned.settings]
         return planned.clusters or self._all_clusters()
@@ -390,7 +401,7 @@ class Jobs:
         layout = self._run.plugins.engine(settings.text("engine")).layout(settings.options())
         return layout.tag(Inputs(settings, self._run).selection())
 
-    def _each_series(self, verify: PlannedJob, request: Request) -> Request:
+    def _verify_each_series(self, verify: PlannedJob, request: Request) -> Request:
         """Extend a verify job's request, so that it tests the latest backup of every backup job.
 
         Backup jobs that select different data of a cluster make separate series, and "latest" alone would
@@ -404,18 +415,22 @@ class Jobs:
         backups = [backup for backup in self._backup_jobs if backup.cluster == verify.cluster]
         # If no backup job writes to this repository, it holds copies, so all backup jobs count.
         backups = [backup for backup in backups if backup.repository == verify.repository] or backups
-        scheduled = {}  # by selection tag, the engine options with which that series is saved
-        only = None
+        options_by_selection = {}  # the engine options with which each series is saved
+        only_selection = None
         for backup in backups:
             shared = backup.job.options.keys() & request.cluster.options.keys()
             with suppress(HastewardError):
-                scheduled[self.selection_of(backup)] = {key: backup.job.options[key].value for key in shared}
+                options_by_selection[self.selection_of(backup)] = {
+                    key: backup.job.options[key].value for key in shared
+                }
         with suppress(HastewardError):
-            plain = self._plan_entry(replace(verify.job, options={}), verify.clusters, None)
+            without_options = self._plan_entry(
+                replace(verify.job, options={}), verify.clusters, repository=None
+            )
             selection = self.selection_of(verify)
-            if selection != self.selection_of(plain):
-                only = selection  # the verify job's own options select one series
-        return VerifyEachSeries(request, scheduled, only)
+            if selection != self.selection_of(without_options):
+                only_selection = selection  # the verify job's own options select one series
+        return VerifyEachSeries(request, options_by_selection, only_selection)
 
     @cached_property
     def _backup_jobs(self) -> list[PlannedJob]:

@@ -61,10 +61,17 @@ class JobRecord:
         last = self.last
         if last and last.failures:
             cause = last.message or f"it has ended with exit status {last.status}"
-            again = shlex.join(["hasteward", "run", job.name, "--failed"])
+            retry_command = shlex.join(["hasteward", "run", job.name, "--failed"])
             since = last.failing_since or last.begun
             yield FailedRun(
-                job.promise, self.repository, last.error, cause, again, since, last.succeeded, last.hint
+                job.promise,
+                self.repository,
+                last.error,
+                cause,
+                retry_command,
+                since,
+                last.succeeded,
+                last.hint,
             )
 
     def scheduled(self, *times: datetime | None, took: timedelta = timedelta()) -> Iterator[Scheduled]:
@@ -89,10 +96,10 @@ class JobRecord:
         yield Scheduled(
             job.promise,
             self.repository,
-            done,
-            job.schedule.next(done) if done else None,
-            shlex.join(["hasteward", "run", job.name]),
-            patience,
+            last=done,
+            due=job.schedule.next(done) if done else None,
+            next=shlex.join(["hasteward", "run", job.name]),
+            patience=patience,
             hint=hint,
         )
 
@@ -128,9 +135,13 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
 
 
 def _cannot_run(what: str, error: HastewardError) -> Evidence:
-    """Return the evidence that a configuration error keeps `what` from running."""
+    """Return a finding for ``get status``: a configuration error keeps `what` from running."""
     obstacle = Obstacle(
-        "configuration", error.code, f"{what} cannot run", error.message, "hasteward run --dry-run"
+        about="configuration",
+        code=error.code,
+        summary=f"{what} cannot run",
+        text=error.message,
+        next="hasteward run --dry-run",
     )
     return Evidence("", (obstacle,))
 
@@ -160,6 +171,7 @@ class _JobSurvey:
         """Collect the selections that the backup jobs save, by cluster and repository location."""
         self._listings = listings
         self._now = now
+        #: a selection is the snapshot tag that says which databases or paths a backup holds
         self._selections: dict[tuple[ClusterRef, str], set[str]] = defaultdict(set)
         for scope in scopes:
             if scope.selection is not None and scope.repositories:
@@ -205,9 +217,10 @@ class _JobSurvey:
     def _backup_facts(
         self, job: JobRecord, cluster: ClusterRef, selection: str, contents: RepositoryContents
     ) -> Iterator[Fact]:
-        """Yield when a backup job is due, and whether its series of backups is sound.
+        """Yield for ``get status`` when a backup job is due, and whether its backups are sound.
 
-        Only the repository counts, not the history: a backup that succeeded may have been removed since.
+        The job's backups (its series) are those with the tag `selection`, which says what data they hold.
+        Only the repository counts, not the job's history: a successful backup may have been removed since.
         """
         backups = contents.backups.get(str(cluster), ())
         series = rules.newest_series(backups, selection, self._now)
@@ -228,15 +241,15 @@ class _JobSurvey:
     def _series(self, cluster: ClusterRef, contents: RepositoryContents) -> list[rules.Series]:
         """Return the cluster's series of backups that a verify or copy job has to cover in this repository.
 
-        These are the series that this file's backup jobs write there. If no job does, the series of other
-        machines count.
+        A series is the backups of the same databases or paths. Those that this file's backup jobs write to
+        the repository count; if no job writes there, those of other machines do.
         """
         backups = contents.backups.get(str(cluster), ())
         retired = contents.retired.get(str(cluster), {})
         selections = sorted(self._selections[cluster, contents.location])
         all_series = [rules.newest_series(backups, selection, self._now) for selection in selections]
         all_series = all_series or [
-            judged.series for judged in rules.assess_backups(backups, retired, self._now, "")
+            judged.series for judged in rules.assess_backups(backups, retired, self._now, max_age="")
         ]
         return [series for series in all_series if series]
 
@@ -252,11 +265,20 @@ class _JobSurvey:
             for series in self._series(cluster, source):
                 selection = series[0].snapshot.tags.selection
                 copies = rules.newest_series(target.backups.get(str(cluster), ()), selection, self._now)
-                last = copies[0].snapshot.time if copies else None
-                waiting = [entry.snapshot for entry in series if last is None or entry.snapshot.time > last]
-                since = waiting[-1].time if waiting else None
+                last_copied = copies[0].snapshot.time if copies else None
+                uncopied = [
+                    entry.snapshot
+                    for entry in series
+                    if last_copied is None or entry.snapshot.time > last_copied
+                ]
+                oldest_uncopied = uncopied[-1].time if uncopied else None
                 # A series without any copy is reported as missing at once (None), unless it began after
                 # the job's last success: then the job has had no chance to copy it yet.
-                is_new = since and job.last and job.last.succeeded and since > job.last.succeeded
-                for fact in job.scheduled(since if last or is_new else None):
-                    yield Evidence(cluster, (replace(fact, repository=target.name, last=last),))
+                is_new = (
+                    oldest_uncopied
+                    and job.last
+                    and job.last.succeeded
+                    and oldest_uncopied > job.last.succeeded
+                )
+                for fact in job.scheduled(oldest_uncopied if last_copied or is_new else None):
+                    yield Evidence(cluster, (replace(fact, repository=target.name, last=last_copied),))

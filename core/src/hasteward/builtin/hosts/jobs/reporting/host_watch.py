@@ -50,7 +50,7 @@ class HostWatch:
         world = replace(inputs.execution.world, loaded=inputs.execution.plugins)
         self._run = Execution("get status", world, Confirmation())
         self._now = self._run.begun
-        self._clean = inputs.execution.recorder.clean
+        self._mask_secrets = inputs.execution.recorder.clean
 
     def parts(self) -> list[RunPart]:
         """Check the host's status, and return a notification part for each problem to report.
@@ -59,13 +59,13 @@ class HostWatch:
         scopes (one for each repository) that were fully checked: earlier alarms in them are resolved unless
         they were found again.
         """
-        before = WatchState.load(self._path)
+        last_check = WatchState.load(self._path)
         was_busy = self._is_job_running()
         status = _read_status(self._run, self._settings)
         is_busy = was_busy or self._is_job_running()
         wording = StatusParts(status, self._settings, self._jobs)
         parts = []
-        since = {}
+        first_seen = {}
         # the scopes in which the lack of a part does not prove that an alarm is over
         undecided = {self._scope(reason.repository) for reason in status.reasons if reason.code == UNREAD}
         for reason in self._reasons(status):
@@ -73,9 +73,10 @@ class HostWatch:
                 undecided.add(self._scope(reason.repository))
                 continue
             part = replace(wording.alarm(reason), scope=self._scope(reason.repository))
-            since[part.key] = before.since.get(part.key, self._now)
+            first_seen[part.key] = last_check.since.get(part.key, self._now)
             # a run may be putting it right, or may have stopped a service for its backup
-            if (is_busy or self._is_about_to_run(reason)) and self._now - since[part.key] < _WAIT_FOR_JOBS:
+            may_end_soon = is_busy or self._is_about_to_run(reason)
+            if may_end_soon and self._now - first_seen[part.key] < _WAIT_FOR_JOBS:
                 undecided.add(part.scope)
             else:
                 parts.append(part)
@@ -84,17 +85,20 @@ class HostWatch:
             undecided.add(notice_scope)
         else:
             parts += (replace(notice, scope=notice_scope) for notice in wording.notices())
-        scopes = {*before.scopes, *(part.scope for part in parts)}
-        WatchState(self._now, since, tuple(sorted(scopes))).save(self._path)
+        scopes = {*last_check.scopes, *(part.scope for part in parts)}
+        WatchState(self._now, first_seen, tuple(sorted(scopes))).save(self._path)
         if not any(reason.code == _FAILED for reason in status.reasons):
             covers = tuple(sorted(scopes - undecided))
-            parts.append(RunPart("status", "status", kind="explained", scope=self._scope(""), covers=covers))
-        return [self._finished(part) for part in parts]
+            parts.append(
+                RunPart(key="status", title="status", kind="explained", scope=self._scope(""), covers=covers)
+            )
+        return [self._ready_to_send(part) for part in parts]
 
     def _reasons(self, status: StatusData) -> list[ReasonData]:
-        """Return the status's reasons, corrected by what this process knows.
+        """Return the problems that ``get status`` has found, corrected by what this process knows.
 
-        Something has started this process, so no timer is missing. A failed reload of the file is added.
+        "No timer starts the jobs" is dropped, since something has started this process. A problem is added if
+        ``serve --local`` could not reload the configuration file.
         """
         reasons = [reason for reason in status.reasons if reason.code != "timer.missing"]
         if self._reload_error:
@@ -111,12 +115,12 @@ class HostWatch:
         """
         return f"{watch_key(self._path)} {repository}"
 
-    def _finished(self, part: RunPart) -> RunPart:
+    def _ready_to_send(self, part: RunPart) -> RunPart:
         """Return the part ready to be sent: with secrets masked, and marked as a finding of the status check.
 
         The check and the run that has started it know different secrets, so the text is cleaned by both.
         """
-        text = tuple(self._clean(self._run.recorder.clean(line)) for line in part.text)
+        text = tuple(self._mask_secrets(self._run.recorder.clean(line)) for line in part.text)
         return replace(part, text=text, job=watch_key(self._path))
 
     def _is_job_running(self) -> bool:

@@ -25,9 +25,10 @@ from hasteward.scheduling.evidence import Uncovered
 def job_parts(
     inputs: Inputs, file: Jobs, jobs: Sequence[tuple[PlannedJob, JobView]], data: JobsData
 ) -> list[RunPart]:
-    """Return a run's parts for notifications: the finished jobs, their findings, and uncovered data.
+    """Return the items of a run's notification: each finished job's outcome, and the problems it has found.
 
-    Skipped jobs are left out, and so are interrupted jobs, which are still to be done.
+    After backup jobs, there is also a notice for any data on this machine that no job backs up. Skipped jobs
+    are left out, and so are interrupted jobs, which are still to be done.
     """
     parts = []
     findings = []
@@ -37,8 +38,8 @@ def job_parts(
             parts.append(job_part)
             findings += job_findings
     parts += findings
-    is_whole = not data.dry_run and data.status is not ExitCode.INTERRUPTED
-    if is_whole and sends_messages(inputs.settings) and any(job.command == "backup" for job in data.jobs):
+    ran_to_end = not data.dry_run and data.status is not ExitCode.INTERRUPTED
+    if ran_to_end and sends_messages(inputs.settings) and any(job.command == "backup" for job in data.jobs):
         from hasteward.builtin.hosts.jobs.reporting.status_parts import uncovered_part
 
         uncovered = (*_clusters_without_job(inputs, file), *uncovered_data(inputs))
@@ -85,11 +86,11 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
     last = JobHistory(planned.key).last()
     about_cluster = planned.job.verb.about_cluster
     work = Assignment(
-        job.key,
-        job.about,
-        job.cluster_name if about_cluster else "",
-        inputs.execution.recorder.advice,
-        view.complete(shlex.join(["hasteward", "run", job.name, "--failed"])),
+        key=job.key,
+        cluster=job.about,
+        name=job.cluster_name if about_cluster else "",
+        advice=inputs.execution.recorder.advice,
+        again=view.complete(shlex.join(["hasteward", "run", job.name, "--failed"])),
         succeeded=last.succeeded if last else None,
         is_job=True,
     )

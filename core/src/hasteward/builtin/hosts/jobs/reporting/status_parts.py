@@ -79,7 +79,11 @@ class StatusParts:
         return self._tables.get(reason.cluster) or reason.cluster.name
 
     def _key_in_runs(self, reason: ReasonData) -> str | None:
-        """Return the key under which a run reports the same gap, damage or failure; None if no run does."""
+        """Return the notification key that a job would give this problem; None if no job reports it.
+
+        Jobs report data missing from a backup (a gap), a damaged repository, and their own failure. With the
+        same key, people are not notified a second time when the status check finds the problem too.
+        """
         if reason.gap:
             return gap_key(reason.gap)
         for planned in self._jobs:
