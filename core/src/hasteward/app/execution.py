@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -162,6 +162,8 @@ class Execution:
         self.notes: tuple[str, ...] = ()
         #: a password that was read before is not read again: it may come from a pipe or a prompt
         self.reuses_secrets = False
+        #: locks that are released only after the run's last hook
+        self.held_locks = ExitStack()
         self._secrets: dict[str, Secret] = {}
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
@@ -478,8 +480,9 @@ class Execution:
         finished = Finished(
             status, data, error, report=lambda: self._report(finished), answer=lambda: self.envelope(finished)
         )
-        self.recorder.close()
-        self._report_outcome(finished)
+        with self.held_locks:
+            self.recorder.close()
+            self._report_outcome(finished)
         return finished
 
     def _report_outcome(self, finished: Finished) -> None:

@@ -74,6 +74,23 @@ def test_after_backup_runs_once_whichever_process_is_killed(victim: str, office:
     assert office.logged()[1:] == ["closed"]
 
 
+def test_a_second_timer_does_nothing_during_the_pre_hook_of_the_first(office: Office) -> None:
+    # Only the first call waits, so a second call would fail the test instead of blocking it.
+    gate = office.folder / "gate"
+    wait = f"while [ ! -e {gate} ] && [ $(grep -c pre {office.log}) = 1 ]; do sleep 0.1; done"
+    office.configured(f"pre_hook = {office.hook('pre', wait)}\n{office.directory('site')}[jobs.backup]\n")
+
+    with office.start("run", "--due", "--quiet") as first:
+        try:
+            until(office.logged, first)
+            second = office("run", "--due")
+        finally:
+            gate.touch()
+
+    assert office.logged() == ["pre"]
+    assert (first.returncode, second.returncode) == (0, 0)
+
+
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as free:
         return int(free.getsockname()[1])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -56,7 +56,7 @@ def work(inputs: Inputs) -> Work:
         if by_schedule:
             planned = select_due_jobs(planned, run.begun, dry_run=run.dry_run, run=run)
             # Do nothing while another run is active: our hooks could unmount what it still uses.
-            if planned and any(map(locks.is_taken, file.names)):
+            if planned and not _take_schedule(run, locks, file.names):
                 planned = []
         elif settings.flag("failed"):
             planned = [entry for entry in planned if JobHistory(entry.key).has_failed()]
@@ -79,6 +79,20 @@ def _begin(inputs: Inputs) -> None:
     inputs.execution.begin()
     if alarm := alarm_of(inputs.settings):
         alarm.set_observed()
+
+
+def _take_schedule(run: Execution, locks: JobLocks, job_names: Iterable[str]) -> bool:
+    """Lock the file's schedule until this run ends. Return False if another run of the file is active.
+
+    The locks of the jobs are not enough: a run takes them only after its `pre_hook`, so two timers that start
+    together would both find them free.
+    """
+    if not run.dry_run:
+        try:
+            run.held_locks.enter_context(locks.schedule_held())
+        except Refused:
+            return False
+    return not any(map(locks.is_taken, job_names))
 
 
 def _refuse_if_all_running(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 
 from hasteward.domain.errors import Refused
 from hasteward.ports.host import Host, HostRef
@@ -42,6 +42,10 @@ class JobLocks:
                 self._users[name] -= 1
                 if not self._users[name]:
                     self._held.pop(name).close()
+
+    def schedule_held(self) -> AbstractContextManager[None]:
+        """Lock the file's schedule during the block, or raise Refused if another ``run --due`` has it."""
+        return self._host.lock(HostRef(("hasteward", "run", self._file), f"the schedule of {self._file}"))
 
     def is_taken(self, name: str) -> bool:
         """Whether another process has locked the job."""
