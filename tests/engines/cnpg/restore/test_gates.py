@@ -214,3 +214,17 @@ def test_the_plan_says_what_is_given_up(single: LocalKubernetes, small: Server, 
     assert "other" in untouched
     assert "hasteward_new_dead" not in untouched
     assert "in the snapshot, but not restored: template1, postgres" in text
+
+
+def test_the_plan_does_not_list_kept_copies_among_the_other_databases(
+    single: LocalKubernetes, small: Server, dump: Dump
+) -> None:
+    source = dump(single)
+    small.psql("CREATE DATABASE unrelated")
+    plugin.restore(context_for(single, run="run2"), CLUSTER, replace(source), RestoreOptions())
+    assert "hasteward_old_" in small.psql("SELECT datname FROM pg_database")
+    context = context_for(single, run="run3", approve=False)
+
+    plugin.restore(context, CLUSTER, replace(source), RestoreOptions())
+
+    assert "not in the snapshot, left as they are: unrelated" in plan_of(context).notes

@@ -594,7 +594,12 @@ def _scope_notes(
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)} (name them to restore them)")
     known = {*catalog.get("databases", {}), "template0", *catalog.get("excluded", [])}
-    others = [name for name in server.databases if name not in known and name not in dropped]
+    # Each restore keeps a copy of what it has replaced. These copies would bury the user's own databases.
+    others = [
+        name
+        for name in server.databases
+        if name not in known and name not in dropped and not name.startswith(OLD_PREFIX)
+    ]
     if others:
         notes.append(f"not in the snapshot, left as they are: {', '.join(sorted(others))}")
     if lookalikes:
