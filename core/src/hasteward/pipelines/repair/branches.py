@@ -54,7 +54,11 @@ def saved_branches(
 
 
 def _captured_members(result: RepairResult) -> dict[str, int]:
-    """Return the members whose data the repair has captured and then given up, as ordinals by name."""
+    """Return the members whose data the repair has saved and then given up, as ordinals by name.
+
+    A target's `capture` says that its own files were saved. Its `captures` names other members whose files
+    were saved.
+    """
     targets = (*result.finished, *result.treated)
     # A member that is promoted or starts the cluster may be captured too, but its data stays.
     overwritten = [target for target in targets if target.capture and target.remediation.overwrites]

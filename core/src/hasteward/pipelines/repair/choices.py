@@ -34,15 +34,15 @@ def candidate_requests(report: TriageReport) -> Iterator[RepairRequest]:
     for member in to_repair:
         yield RepairRequest(instance=member.ordinal, force=True)
 
-    serving = set(report.primaries) & set(report.donors)
-    if not report.illegible and not serving <= {member.member for member in disputed}:
+    healthy_primaries = set(report.primaries) & set(report.donors)
+    if not report.illegible and not healthy_primaries <= {member.member for member in disputed}:
         return  # No promotion is offered, because the report does not say what the primary would lose.
     # The members with the latest data are equivalent, so only the first is offered.
     newest = [member for member in undisputed if member.member in report.newest]
-    to_promote = disputed if serving else newest[:1] + disputed
+    to_promote = disputed if healthy_primaries else newest[:1] + disputed
     for member in to_promote:
         # The only primary needs no promotion: its data is kept by overwriting the others.
-        is_only_primary = serving == {member.member}
+        is_only_primary = healthy_primaries == {member.member}
         if not is_only_primary and not member.behind:
             yield RepairRequest(promote=member.ordinal, force=True)
 

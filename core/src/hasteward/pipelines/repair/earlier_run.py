@@ -59,7 +59,9 @@ class EarlierRun:
 def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
     """Finish the treatments of a dead run that are past their point of no return, and undo the others.
 
-    The caller then plans the rest of the repair anew.
+    The journal has a record for each member's treatment: `forward` if it is to be finished, `backward` if it
+    is to be undone, and `over` if all its acts are done or postponed. The caller then plans the rest of the
+    repair anew.
     """
     plan = leftover_plan(run.cluster, journal)
     has_postponed_acts = any(record.postponed for record in journal.records)

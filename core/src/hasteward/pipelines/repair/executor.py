@@ -119,7 +119,7 @@ def postponed_steps(journal: StoredJournal | None) -> tuple[Step, ...]:
         return ()
     steps = [Step(act.text, act.reversal) for act in _postponed_acts(journal.records)]
     for record in reversed(journal.records):
-        if record.backward:
+        if record.backward:  # still to be undone, because its fence had to stay
             steps += undo_steps(record)
     return tuple(steps)
 

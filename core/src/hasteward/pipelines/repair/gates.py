@@ -239,8 +239,8 @@ def _bootstrap_target(
 ) -> Target | GateRefusal:
     """Return the member as the target that bootstraps a stopped cluster.
 
-    The other members join it, so the data that only they have is captured first. A request to skip that
-    capture is refused.
+    The other members join it and lose any data that only they have (their "branch"). Their files are
+    therefore saved ("captured") first, and a request to skip that is refused.
     """
     others = [other for other in report.assessments if other is not member and has_branch(other)]
     if others and skips_capture(request):
@@ -307,8 +307,10 @@ def _target_despite_illegible(
     is_legible = member.member not in report.illegible
     if is_legible and member.remediation is Remediation.RELIEF:
         return _relief_target(member)
-    is_mild = is_legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
-    target = _checked_target(report, request, member, member.remediation if is_mild else Remediation.RESEED)
+    avoids_reseed = is_legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
+    target = _checked_target(
+        report, request, member, member.remediation if avoids_reseed else Remediation.RESEED
+    )
     if isinstance(target, GateRefusal) or not target.remediation.overwrites or (is_legible and member.blank):
         return target
     return replace(target, capture=True, gives_up=f"{describe_data_at_risk(report, member)}; captured first")
@@ -396,9 +398,10 @@ def _decide_survivor(
 def _checked_target(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Target | GateRefusal:
-    """Return the member as a target of `remediation`, or the refusal of the first gate that it fails.
+    """Return the member as a target of `remediation`, or the refusal of the first safety check that fails.
 
-    The target says whether the member's files are captured first, and which data is given up.
+    Overwriting a member loses its "branch": the data that no other member has. The target describes that
+    loss, and says whether the member's files are saved ("captured") first.
     """
     for gate in (_primary_gate, _authority_gate, _donor_gate, _branch_gate):
         refusal = gate(report, request, member, remediation)
@@ -443,6 +446,7 @@ def _primary_gate(
 
 def _can_switch_over(report: TriageReport, primary: str) -> bool:
     """Return whether the repair of this primary can begin with a switchover that loses nothing."""
+    # `donors` are healthy members. `switchable` are the primaries that the engine can switch over.
     successors = (set(report.donors) & set(report.newest)) - {primary}
     return report.authority is Authority.PROVABLE and primary in report.switchable and bool(successors)
 
@@ -479,6 +483,7 @@ def _primary_lacks_data(report: TriageReport, member: Assessment) -> bool:
     is one of those others.
     """
     if report.authority is Authority.UNDETERMINABLE and member.member not in report.illegible:
+        # An empty `newest` means that no member is proven to have the latest data.
         return bool(report.newest) and not set(report.newest) & set(report.primaries)
     return report.authority is Authority.LEADER_NOT_PRIMARY
 

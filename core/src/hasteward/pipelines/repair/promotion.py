@@ -34,53 +34,60 @@ def decide_promotion(
         return member
     if report.authority is Authority.PROVABLE and report.primaries:
         return RepairDecision((), (f"{report.primaries[0]} is the primary and has the latest data",))
-    others = _members_with_other_data(report, member)
+    losing_data = _members_with_other_data(report, member)
     for gate in (_newest_gate, _choice_gate, _capture_gate):
-        refusal = gate(report, request, member, others)
+        refusal = gate(report, request, member, losing_data)
         if refusal is not None:
             return refusal
-    lost = "; ".join(describe_data(other) for other in others)
-    escrowed = _extra_captures(report, member, others) if request.escrow else []
+    lost = "; ".join(describe_data(other) for other in losing_data)
+    also_saved = _extra_captures(report, member, losing_data) if request.escrow else []
     target = Target(
         member=member.member,
         ordinal=ordinal,
         remediation=Remediation.PROMOTE,
         reason=f"its data was chosen with --promote {ordinal}",
+        # Its own files are saved first if it has data that no other member has (a "branch").
         capture=has_branch(member),
         gives_up=f"{lost}; captured first" if lost else "",
-        captures=tuple(other.member for other in others + escrowed),
+        # the other members whose files are saved first
+        captures=tuple(other.member for other in losing_data + also_saved),
     )
     return RepairDecision((target,))
 
 
 def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDecision | GateRefusal:
-    """Decide a forced promotion while the files of some members do not show how recent their data is.
+    """Decide ``--promote N --force`` when some members cannot be compared with the rest.
 
-    Those members are called illegible. A member that is known to be behind is still refused. Every other
-    member is captured first, unless it is proven that it can follow the promoted member.
+    The files of those members (`report.illegible`) do not show how recent their data is, so the user's choice
+    of `member` is accepted unless it is proven to be behind. The decision names every member that may lose
+    data, so that its files are saved in the repository ("captured") first.
     """
-    is_legible = member.member not in report.illegible
-    is_newest = is_legible and member.member in report.newest
-    has_nothing_of_its_own = member.blank or (report.newest and not has_branch(member))
-    if is_legible and not is_newest and has_nothing_of_its_own:
+    position_is_known = member.member not in report.illegible
+    is_newest = position_is_known and member.member in report.newest
+    # `blank`: it has no files. A "branch" is data that no other member has. Without a branch, a member
+    # counts as behind only if some member is proven to have the latest data (`report.newest` is not empty).
+    has_no_unique_data = member.blank or (report.newest and not has_branch(member))
+    if position_is_known and not is_newest and has_no_unique_data:  # proven to be behind
         return _not_newest(report, member)
 
-    def can_follow(other: Assessment) -> bool:
+    def loses_nothing(other: Assessment) -> bool:
         """Return whether `other` is proven to have no data that the promoted member lacks."""
         if other.member in report.illegible or has_branch(other):
             return False
         return is_newest or other.blank
 
-    others = [other for other in report.assessments if other is not member and not can_follow(other)]
-    lost = "; ".join(describe_data_at_risk(report, other) for other in others)
+    at_risk = [other for other in report.assessments if other is not member and not loses_nothing(other)]
+    lost = "; ".join(describe_data_at_risk(report, other) for other in at_risk)
     target = Target(
         member=member.member,
         ordinal=target_ordinal(member),
         remediation=Remediation.PROMOTE,
         reason=f"its data was chosen with --promote {member.ordinal}",
-        capture=has_branch(member) or not is_legible,
+        # whether the promoted member's own files are saved first
+        capture=has_branch(member) or not position_is_known,
         gives_up=f"{lost}; captured first" if lost else "",
-        captures=tuple(other.member for other in others + _extra_captures(report, member, others)),
+        # the other members whose files are saved first
+        captures=tuple(other.member for other in at_risk + _extra_captures(report, member, at_risk)),
     )
     return RepairDecision((target,))
 
@@ -95,7 +102,7 @@ def _extra_captures(report: TriageReport, member: Assessment, captured: list[Ass
 
 
 def _members_with_other_data(report: TriageReport, member: Assessment) -> list[Assessment]:
-    """Return the other members that have data which `member` lacks."""
+    """Return the members that lose data if `member` is promoted, because they have commits that it lacks."""
     if report.authority is Authority.LEADER_NOT_PRIMARY:
         return []  # the latest data includes that of all others
     with_same_data = () if report.authority is Authority.DIVERGED else report.newest

@@ -373,9 +373,8 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
     try:
         after = _triage(run)
         if any(record.target.remediation is Remediation.RELIEF for record in journal.records):
-            after = _wait_for_recovery(
-                run, after
-            )  # The acts that free space do not wait for the other members to reconnect.
+            # The acts that free space do not wait for the other members to reconnect.
+            after = _wait_for_recovery(run, after)
         close_journal(run, journal)
     except (HastewardError, KeyboardInterrupt) as error:
         report_unfinished(run, "all members have been treated, but the journal still exists", error)
@@ -404,10 +403,11 @@ def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, .
 def _may_save(target: Target) -> bool:
     """Return whether treating this target may write to the repository.
 
-    That includes freeing space on a volume, which may save the files that it deletes.
+    It may if the member is overwritten, if files are deleted to free space (`RELIEF`), or if its own files
+    (`capture`) or other members' files (`captures`) have to be saved.
     """
-    changes = target.remediation.overwrites or target.remediation is Remediation.RELIEF
-    return changes or target.capture or bool(target.captures)
+    removes_files = target.remediation.overwrites or target.remediation is Remediation.RELIEF
+    return removes_files or target.capture or bool(target.captures)
 
 
 def refusal_error(refusal: GateRefusal) -> HastewardError:
@@ -417,7 +417,10 @@ def refusal_error(refusal: GateRefusal) -> HastewardError:
 
 
 def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
-    """Raise RunFailed unless the plan treats exactly the targets, and captures data before it is lost."""
+    """Raise RunFailed unless the engine's plan treats exactly the targets, and saves data before it is lost.
+
+    The files to save are the target's own if `capture` is set, and those of the other members in `captures`.
+    """
     if tuple(treatment.target for treatment in plan.treatments) != targets:
         raise RunFailed(
             "the engine's plan does not treat the members that passed the gates", code="plan.other"
@@ -425,8 +428,8 @@ def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
     for treatment in plan.treatments:
         captured = _captured_in_time(treatment)
         target = treatment.target
-        wanted = {target.member} if target.capture else set[str]()
-        missing = sorted((wanted | set(target.captures)) - captured)
+        own_capture = {target.member} if target.capture else set[str]()
+        missing = sorted((own_capture | set(target.captures)) - captured)
         if missing:
             raise RunFailed(
                 f"the engine's plan would overwrite {', '.join(missing)} before its branch is captured",
@@ -461,10 +464,12 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
         run.escrow.cluster_dump(_backup_source(report, targets))
     except Refused as error:
         # a cluster without data needs no backup if all that is overwritten is captured
-        captured = all(target.capture for target in targets if target.remediation.overwrites)
-        if not captured:
+        all_overwritten_are_captured = all(
+            target.capture for target in targets if target.remediation.overwrites
+        )
+        if not all_overwritten_are_captured:
             error.hint = f"{error.hint}\n--no-escrow repairs without a backup of the cluster".lstrip()
-        if not captured or error.code != "dump.empty":
+        if not all_overwritten_are_captured or error.code != "dump.empty":
             raise
         run.context.reporter.emit(Warned("escrow.none", f"no backup is made first: {error.message}"))
     for target in targets:

@@ -47,7 +47,7 @@ def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Unpa
         undone = tuple(record.target for record in journal.records if record.backward)
         unpaused = []
         for index, record in enumerate(journal.records):
-            if record.forward and not record.over:
+            if record.forward and not record.over:  # past its point of no return, and unfinished
                 _end_pause(run, journal, index)
                 unpaused.append(record.target)
         if unpaused:
@@ -67,9 +67,9 @@ def _plan(cluster: ClusterRef, journal: StoredJournal) -> Plan:
     """
     steps = []
     for record in reversed(journal.records):
-        if record.backward:
+        if record.backward:  # begun, and can still be undone
             steps += undo_steps(record)
-        elif record.forward and not record.over:
+        elif record.forward and not record.over:  # past its point of no return, and unfinished
             text = f"resume the database's operator; the repair of {record.target.member} stays unfinished"
             steps = [Step(text, Reversal.REVERSIBLE)]
             break

@@ -35,6 +35,7 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
         emptied = catalog.get("without_rows", {}).get(database, ())
         own = (listed for listed in prelude.collections if listed.name.database == database)
         kinds = {listed.name.collection: listed.kind for listed in own if is_live(listed.name)}
+        # A time series X has its documents in system.buckets.X. The two are listed as one item.
         for name in {name.removeprefix(BUCKETS) for name in (*kinds, *sizes)}:
             if kinds.get(name) is CollectionKind.VIEW:
                 yield Item(name, "view", (database, name))

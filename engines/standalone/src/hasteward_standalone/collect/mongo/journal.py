@@ -116,8 +116,10 @@ class ServerState:
     @property
     def open_runs(self) -> list[JournalRecord]:
         """The runs that were interrupted or are still running; at most one for each journal."""
-        last = {record.home: record for record in self.journal}
-        return [record for record in last.values() if record.phase in {Phase.LOADING, Phase.SWAPPING}]
+        last_by_journal = {record.home: record for record in self.journal}
+        return [
+            record for record in last_by_journal.values() if record.phase in {Phase.LOADING, Phase.SWAPPING}
+        ]
 
     @property
     def unfinished(self) -> JournalRecord | None:
@@ -176,9 +178,12 @@ class ServerState:
 
     @property
     def foreign(self) -> list[CollectionName]:
-        """The collections staged by runs whose journal this login cannot see."""
-        jobs = {record.job for record in (*self.journal, *self.copied)}
-        return [name for name in self._with_prefix(NEW) if job_of(name) not in jobs]
+        """The collections that another login's restore has loaded under temporary names.
+
+        Such a name contains its run's start time (`job`), which is in no journal that this login can see.
+        """
+        known_jobs = {record.job for record in (*self.journal, *self.copied)}
+        return [name for name in self._with_prefix(NEW) if job_of(name) not in known_jobs]
 
     @property
     def foreign_swaps(self) -> list[CollectionName]:
@@ -186,16 +191,20 @@ class ServerState:
 
         Its journal is not visible to us. The swap shows in that the run has both staged and kept collections.
         """
-        jobs = set(map(job_of, self._with_prefix(OLD)))
-        return [name for name in self.foreign if job_of(name) in jobs]
+        jobs_with_kept_data = set(map(job_of, self._with_prefix(OLD)))
+        return [name for name in self.foreign if job_of(name) in jobs_with_kept_data]
 
     def _with_prefix(self, prefix: str) -> list[CollectionName]:
-        """Return the staged (`NEW`) or kept (`OLD`) collections, depending on `prefix`."""
+        """Return the collections that runs have loaded for a swap (`NEW`), or kept for an undo (`OLD`)."""
         return [name for name in self.listing.names if job_of(name) and name.collection.startswith(prefix)]
 
     @property
     def time_series(self) -> set[CollectionName]:
-        """The names of the time series in all databases."""
+        """The names of the server's time series collections, which restore and undo must treat separately.
+
+        Other collections are loaded under a temporary name and then swapped in. MongoDB cannot rename a time
+        series, so it is loaded under its live name, and its old data cannot be kept for an undo.
+        """
         return {
             collection.name
             for collection in self.listing.collections
@@ -204,16 +213,20 @@ class ServerState:
 
     @property
     def incomplete(self) -> dict[CollectionName, JournalRecord]:
-        """The time series whose load has not ended, each with the run that was loading it."""
-        last = {}
+        """The time series that may be half loaded, each with the record of the restore that was loading it.
+
+        Time series cannot be renamed, so they are loaded under their live names (`in_place`). An interrupted
+        load therefore leaves partial data where applications read it.
+        """
+        last_record = {}
         for record in self.journal:
             if not record.undoes:
                 for namespace in record.in_place:
-                    last[CollectionName.of(namespace)] = record
+                    last_record[CollectionName.of(namespace)] = record
         return {
-            name: last[name]
-            for name in sorted(self.time_series & last.keys())
-            if last[name].phase is Phase.LOADING
+            name: last_record[name]
+            for name in sorted(self.time_series & last_record.keys())
+            if last_record[name].phase is Phase.LOADING
         }
 
     def live(self, databases: Sequence[str]) -> list[Collection]:
@@ -226,7 +239,10 @@ class ServerState:
 
 
 def journal_in(home: str) -> CollectionName:
-    """Return the name of the journal collection in the database `home`."""
+    """Return the name of the collection that records restores in the database `home`.
+
+    `home` is hasteward's own database, or a restored database if the login cannot write to hasteward's.
+    """
     return JOURNAL if home == JOURNAL.database else CollectionName(home, "hasteward_journal")
 
 
@@ -268,6 +284,7 @@ def read_state(context: EngineContext, client: Client, listing: Prelude | None =
     names = sorted(name for name in listing.names if name == journal_in(name.database))
     journals = [_read_journal(context, client, name) for name in names]
     records = list(heapq.merge(*journals, key=lambda record: record.job))
+    # Set apart the records that only came along when somebody copied a database with its journal.
     copied = tuple(record for record in records if not record.is_at_home)
     return ServerState(
         listing, tuple(record for record in records if record.is_at_home), copied, context.share

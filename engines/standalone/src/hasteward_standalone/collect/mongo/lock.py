@@ -134,21 +134,21 @@ def locked(context: EngineContext, client: Client, *, oplog: bool) -> Iterator[E
     `oplog` says whether the login may replay an oplog. In Kubernetes the lock is only checked and the Lease
     protects the run, because a shell in a pod may never notice that hasteward has died.
     """
-    if client.scratch:
+    if client.scratch:  # no other run can reach this server
         yield context
         return
     listing = client.listing(context)
     lock = lock_in(client.home)
     last_number = _require_released(context, client, lock) if lock in listing.names else 0
     our_claim = _Claim(last_number + 1, context.run.id, _TICK)
-    if context.via is None:
+    if context.via is None:  # in Kubernetes
         yield context
         return
     arguments = _holder_arguments(listing, lock, our_claim, oplog=oplog)
     with client.start_script(context, _HOLD, arguments, what="the lock") as holder:
         try:
             with client.explaining_errors():
-                holder.ask("")
+                holder.ask("")  # the script answers once it has inserted our claim
         except RunFailed as error:
             # A duplicate key or collection means that another run was faster with its claim.
             if "E11000" in error.message or "NamespaceExists" in error.message:

@@ -159,13 +159,13 @@ class Renamer:
         elif piece.name != OPLOG:
             if name := self._stored(piece.name):
                 yield replace(piece, name=name)
-        elif self._written is None:
+        elif self._written is None:  # the whole oplog is left out
             return
         elif isinstance(piece, Documents):
             self._spool_oplog(piece)
-        elif self._spool is None:
+        elif self._spool is None:  # the end of an empty oplog
             yield piece
-        else:
+        else:  # the end of the oplog: read it again from the start
             self._positions = itertools.count()
             self._spool.seek(0)
             yield from as_pieces(self._renamed_entries(bson.decode_file_iter(self._spool, RAW)))
@@ -221,4 +221,5 @@ class Renamer:
         advances the position in the oplog, so call it once for every operation, in order.
         """
         position = next(self._positions)
+        # The key None stands for a drop of the whole collection.
         return any(position < self._deleted.get((operation.name, key), 0) for key in (operation.key, None))

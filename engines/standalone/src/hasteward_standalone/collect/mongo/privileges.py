@@ -62,7 +62,10 @@ class MongoPrivileges:
         return bool(_NO_COMMAND.search(self._apply_ops_error))
 
     def can_write(self, database: str) -> bool:
-        """Return whether the login can restore into this database."""
+        """Return whether the login can restore into this database.
+
+        A login that can rename collections is an administrator, so it needs no probe.
+        """
         return self.can_rename or self._may_insert(database)
 
     def require(self, databases: Sequence[str]) -> None:
@@ -75,7 +78,10 @@ class MongoPrivileges:
             )
 
     def can_bypass_validation(self, database: str) -> bool:
-        """Return whether the login can bypass document validation in this database."""
+        """Return whether the login can load documents that a validator in this database would reject.
+
+        A login that can rename collections is an administrator, so it needs no probe.
+        """
         return self.can_rename or self._may_insert(database, BYPASS)
 
     def home(self, databases: Sequence[str]) -> str:

@@ -59,6 +59,7 @@ class Selector:
 
     def empties(self, name: CollectionName) -> bool:
         """Return whether the collection is saved without its documents (``--exclude-table-data``)."""
+        # `owner` turns system.buckets.X into its time series X, the name that users know.
         return any(matches(name.owner, pattern) for pattern in self._patterns)
 
     def close(self) -> None:
@@ -67,6 +68,7 @@ class Selector:
 
     def _stored(self, name: CollectionName) -> CollectionName | None:
         """Return `name` if the collection is selected and is not hasteward's own; None leaves it out."""
+        # `owner` turns system.buckets.X into its time series X, so that both are selected together.
         return name if self._wanted(name.owner) and not is_ours(name) else None
 
     def _written(self, operation: Operation) -> CollectionName | None:
