@@ -32,17 +32,18 @@ def parts_needed(older: Spool, newer: Spool) -> int:
 def unmatched(
     storage: Storage, older: Blocks, newer: Blocks, *, parts: int, divisor: int = 1
 ) -> Generator[Surpluses]:
-    """Yield the rows that one side has more often than the other, part by part.
+    """Yield the rows that one side has more often than the other, in batches that fit into memory.
 
-    The rows are divided by their hash, recursively, until a part fits into memory. `divisor` skips the digits
-    of the hash that outer calls have used.
+    A batch maps each row to its count in `older` minus its count in `newer`. The rows are divided on disk by
+    their hash into at least `parts` parts, so that equal rows meet in the same part. Too many parts for one
+    pass are made by recursion, where `divisor` skips the digits of the hash that outer calls have used.
     """
     if parts <= 1:
         yield _unmatched_in_memory(older, newer)
         return
-    width = min(parts, _MOST_PARTS)
-    older_parts = [Spool(storage) for _ in range(width)]
-    newer_parts = [Spool(storage) for _ in range(width)]
+    fan_out = min(parts, _MOST_PARTS)
+    older_parts = [Spool(storage) for _ in range(fan_out)]
+    newer_parts = [Spool(storage) for _ in range(fan_out)]
     try:
         _divide(older, older_parts, divisor)
         _divide(newer, newer_parts, divisor)
@@ -51,8 +52,8 @@ def unmatched(
                 storage,
                 older_part.blocks(),
                 newer_part.blocks(),
-                parts=ceil(parts / width),
-                divisor=divisor * width,
+                parts=ceil(parts / fan_out),
+                divisor=divisor * fan_out,
             )
     except (NoSpace, GeneratorExit):
         for part in older_parts + newer_parts:
@@ -81,16 +82,16 @@ def _divide(blocks: Blocks, parts: Sequence[Spool], divisor: int) -> None:
     Dividing the hash by `divisor` skips the digits that earlier splits have used, in which all these rows
     agree.
     """
-    width = len(parts)
+    fan_out = len(parts)
     buffers: list[list[bytes]] = [[] for _ in parts]
-    memory = 0
+    buffered_bytes = 0
     for rows in blocks:
         for row in rows:
-            buffers[hash(row) // divisor % width].append(row)
-        memory += sum(map(len, rows)) + len(rows) * _ROW_OVERHEAD
-        if memory >= _MEMORY:
+            buffers[hash(row) // divisor % fan_out].append(row)
+        buffered_bytes += sum(map(len, rows)) + len(rows) * _ROW_OVERHEAD
+        if buffered_bytes >= _MEMORY:
             _flush(buffers, parts)
-            memory = 0
+            buffered_bytes = 0
     _flush(buffers, parts)
 
 

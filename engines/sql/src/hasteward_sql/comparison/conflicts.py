@@ -87,7 +87,11 @@ class Conflicts:
                     self.links[table.name].append(Link(storage.new_id(), key, table, parent=None))
 
     def find(self, relations: Relations) -> None:
-        """Record in `graph` which rows must not be put back, and pass each cause on to their descendants."""
+        """Record in `graph` which rows must not be put back ("held"), and why.
+
+        A row is held if ``--table`` does not cover it, if its INSERT would fail, or if its parent may be a
+        different row now. The descendants of a held row are held too.
+        """
         links = list(chain.from_iterable(self.links.values()))
         self._connect(links, RowState.MISSING)
         if self.scope.named:
@@ -118,7 +122,10 @@ class Conflicts:
         return bool(unexplained)
 
     def unlinked_columns(self, link: Link, row: Row) -> set[str]:
-        """Return the columns of a changed row that the deletion of its parent has set to NULL."""
+        """Return the columns of a changed row that ON DELETE SET NULL of the foreign key `link` has cleared.
+
+        They count only if they are NULL now, and the parent row that they referred to is gone.
+        """
         if not link.key.sets_null:
             return set()
         pair = link.child.pair
@@ -141,7 +148,11 @@ class Conflicts:
         return self.graph.why_blocked(reference)
 
     def _connect(self, links: Iterable[Link], state: RowState) -> None:
-        """Add the parent and child rows in this `state` to the graph, for each foreign key."""
+        """Record in the graph how the rows in `state` refer to each other through the foreign keys `links`.
+
+        A parent row "offers" its referenced value, and a child row "needs" its foreign key value. A link has
+        no `parent` if that table's rows could not be paired by key.
+        """
         for link in links:
             if link.parent is not None:
                 self.graph.add_offers(link.offers(link.parent.rows(state)))
@@ -159,21 +170,25 @@ class Conflicts:
             self.graph.hold(unwanted, Cause(Reason.NOT_ASKED, table.name))
 
     def _add_equal_rows(self, relations: Relations) -> None:
-        """Load the equal rows of the tables through which a doubt can reach a row to put back.
+        """Load the unchanged rows of the tables that lie between a changed row and a row to put back.
 
-        Two branches that each made a customer 7 may each have made an equal cart 7 for that customer.
-        The items of the cart are then in doubt too. So equal rows pass doubts on, in the tables between a
-        changed row and a row to put back.
+        Two diverged servers that each made a different customer 7 may each have made an identical cart 7 for
+        that customer. The missing items of one cart must not be put into the other, and only the cart's row
+        leads from the customer to them. `trusted` tables (``--trust-key``) are exempt.
         """
-        below_doubt: set[TableName] = set()
-        above_loss: set[TableName] = set()
+        descendants_of_changed: set[TableName] = set()
+        ancestors_of_restored: set[TableName] = set()
         for name, table in self._tables.items():
             if table.changed and name not in self.scope.trusted:
-                below_doubt |= relations.with_descendants(relations.children[name])
+                descendants_of_changed |= relations.with_descendants(relations.children[name])
             if table.missing or name in self.scope.changed:
-                above_loss |= relations.with_ancestors(relations.parents[name])
+                ancestors_of_restored |= relations.with_ancestors(relations.parents[name])
         for name, table in self._tables.items():
-            if name in below_doubt and name in above_loss and name not in self.scope.trusted:
+            if (
+                name in descendants_of_changed
+                and name in ancestors_of_restored
+                and name not in self.scope.trusted
+            ):
                 table.add_equal_rows()
 
     def _hold_uninsertable(self, table: Differences) -> None:

@@ -18,7 +18,8 @@ CREATE TABLE IF NOT EXISTS differences (
   id INTEGER PRIMARY KEY, table_id INTEGER, key BLOB, older BLOB, newer BLOB, UNIQUE (table_id, key))
 """
 _INSERT = "INSERT INTO differences (table_id, key, older, newer) VALUES (?, ?, ?, ?) "
-#: writes nothing if that side has had the key already
+#: Makes `_INSERT` an upsert that fills in the other side of a stored key. It writes nothing if the same side
+#: has had the key already.
 _MATCH = """
 ON CONFLICT (table_id, key) DO UPDATE
 SET older = coalesce(older, excluded.older), newer = coalesce(newer, excluded.newer)
@@ -67,11 +68,14 @@ class Differences:
     def find(self, older: Spool, newer: Spool, *, keep_equal_rows: bool) -> None:
         """Find, store and count the table's missing, new and changed rows.
 
-        Reading empties both spools, but `keep_equal_rows` preserves `older` for `add_equal_rows`. Raises
-        NoSpace, with nothing stored.
+        Rows that are identical on both sides cancel out. The rest are stored in SQLite by key, and a key that
+        both sides have is a changed row. Without a usable key, rows are only counted, as missing or new.
+
+        Reading empties `older` and `newer`, but `keep_equal_rows` preserves `older` for `add_equal_rows`.
+        Raises NoSpace, with nothing stored.
         """
         self._kept = older if keep_equal_rows else None
-        parts = unmatched(
+        batches = unmatched(
             self._storage,
             self._older_rows(older.blocks(keep=keep_equal_rows)),
             self._compared_columns(newer.blocks(), self.pair.newer),
@@ -79,17 +83,18 @@ class Differences:
         )
         written = 0
         try:
-            with closing(parts):
-                for surpluses in parts:
-                    self._count(surpluses)
-                    written += self._storage.write(_INSERT + _MATCH, self._records(surpluses))
+            with closing(batches):
+                for one_sided_rows in batches:
+                    self._count(one_sided_rows)
+                    # An upsert: the older and the newer row with the same key end up in one record.
+                    written += self._storage.write(_INSERT + _MATCH, self._records(one_sided_rows))
         except NoSpace:
             self._forget()
             raise
         # Fewer rows are written if a side has a key twice (a damaged index). Such rows cannot be paired.
         self.is_matched = bool(self.pair.key) and written == self.missing + self.new
         if not self.is_matched:
-            self._forget()
+            self._forget()  # deletes the stored rows, so the loop below finds no changed row
         for row in self._select(RowState.CHANGED):
             self.changed += 1
             self.columns.update(self.pair.differing(row.older, row.newer))
@@ -100,8 +105,9 @@ class Differences:
     def add_equal_rows(self) -> None:
         """Also store the rows that are equal on both sides, if `find` was told to keep them.
 
-        They link a doubtful parent to rows further down. All rows of the snapshot are inserted; those that
-        differ are stored already, so only the equal ones are added.
+        The search for conflicts follows foreign keys through them, as from a changed customer through an
+        equal cart to its missing items. All rows of the snapshot are inserted; those that differ are stored
+        already, so only the equal ones are added.
         """
         if self._kept is None or not self.is_matched:
             return
@@ -124,6 +130,7 @@ class Differences:
         return self._select(state) if self.has(state) else ()
 
     def _select(self, state: RowState) -> Iterator[Row]:
+        """Yield this table's stored rows in `state`, by key. Unlike `rows`, it needs no counts yet."""
         query = f"SELECT id, older, newer FROM differences WHERE table_id = ? AND {state.value} ORDER BY key"  # noqa: S608 - our own words
         for row_id, older, newer in self._storage.sql.execute(query, (self.id,)):
             yield Row(row_id, _values(older), _values(newer))
@@ -155,7 +162,10 @@ class Differences:
         return (_narrowed(lines, positions) for lines in blocks)
 
     def _count(self, surpluses: Surpluses) -> None:
-        """Count the older side's surplus rows as missing, and the newer side's as new."""
+        """Add rows that only one side has to the counts of `missing` and `new` rows.
+
+        `surpluses` maps each row to its number of copies on the older side, minus that on the newer side.
+        """
         for surplus in surpluses.values():
             if surplus > 0:
                 self.missing += surplus
@@ -163,7 +173,11 @@ class Differences:
                 self.new -= surplus
 
     def _records(self, surpluses: Surpluses) -> Iterator[Record]:
-        """Yield (table id, key, older row, newer row) for each unmatched row; nothing without a key."""
+        """Yield (table id, key, older row, newer row) to store for each row that only one side has.
+
+        A row's number in `surpluses` is positive for the older side, and negative for the newer. The other
+        side is None. A table without a key yields nothing, because its rows cannot be paired.
+        """
         if not self.pair.key:
             return
         # rows that are stored in the order of their keys are read from far fewer pages
@@ -184,6 +198,7 @@ class Differences:
 
 
 def _values(line: bytes | None) -> list[bytes]:
+    """Split a stored row into its values; [] if this side of the comparison lacks the row."""
     return [] if line is None else line.split(SEPARATOR)
 
 

@@ -117,6 +117,7 @@ class Loader:
         self._buffer += lines
 
     def _flush(self) -> None:
+        """Move the buffered rows, which all belong to one table, to the temporary file."""
         if self._buffer:
             self._rows.append(self._side, self._table, bytes(self._buffer))
             self._buffer.clear()

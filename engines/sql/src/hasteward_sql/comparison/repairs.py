@@ -31,6 +31,7 @@ class TableRepair:
         self.updates = Counter[tuple[str, ...]]()
         #: the rows that are not put back, by cause; a row counts for each of its causes
         self.left_out = Counter[Cause]()
+        #: the rows that are left out because they could be mistaken for other rows, or attached to them
         self.conflicts = 0
         #: the columns that ``--changed`` asks to put back
         self.named_columns = conflicts.scope.changed.get(table.name, set())
@@ -82,6 +83,7 @@ class TableRepair:
             if columns and not causes:
                 self.updates[columns] += 1
             elif causes and (columns or self._is_asked_for):
+                # Diverged rows with the same key are reported even if no column is to be restored.
                 self._leave_out(causes)
 
     def _leave_out(self, causes: set[Cause]) -> None:

@@ -186,4 +186,5 @@ def _about_writes(repair: TableRepair) -> Iterator[TableNote]:
 
 
 def _updated_columns(repair: TableRepair) -> set[str]:
+    """Return the columns that the script updates in at least one row of the table."""
     return {name for columns in repair.updates for name in columns}

@@ -122,10 +122,14 @@ def _find_column(dialect: Dialect, tables: Mapping[TableName, Table], typed: str
 
 
 def _column_to_restore(table: Table, shown: str, typed: str) -> str:
-    """Return the stored name of a ``--changed`` column. Raise InvalidInput if unknown or in the key."""
-    bare = typed.strip('"`')
-    exact = [name for name in table.column_names if name in {typed, bare}]
-    matches = exact or [name for name in table.column_names if name.casefold() == bare.casefold()]
+    """Return the real name of the column that the user has `typed` for ``--changed``.
+
+    An exact match wins over one in another case. Raise InvalidInput if the column is unknown, or in the key
+    that identifies the rows. `shown` is the table's name for messages.
+    """
+    unquoted = typed.strip('"`')
+    exact = [name for name in table.column_names if name in {typed, unquoted}]
+    matches = exact or [name for name in table.column_names if name.casefold() == unquoted.casefold()]
     if len(matches) != 1:
         raise InvalidInput(
             f"--changed: in the snapshot, table {shown} has no column {typed}, or the column is generated",

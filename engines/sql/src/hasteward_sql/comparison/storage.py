@@ -97,7 +97,7 @@ class Storage:
 
 
 class Spool:
-    """Unparsed rows in the storage."""
+    """Unparsed rows of one table, kept in blocks in the temporary file. `size` is their bytes."""
 
     def __init__(self, storage: Storage) -> None:
         self.storage = storage
@@ -131,7 +131,7 @@ class Spool:
 
 
 class ValueSet:
-    """A set of values in the storage."""
+    """A set that may be too large for memory, kept as digests in the temporary file."""
 
     def __init__(self, storage: Storage, values: Iterable[bytes]) -> None:
         self._sql = storage.sql

@@ -155,6 +155,7 @@ def apply_grants(
         if made:
             server.run(context, *chain.from_iterable(statements.values()), what="the grants")
     except RunFailed:
+        # The batch stops at the first refused grant. Repeating the grants before it does no harm.
         for name, account_statements in statements.items():
             _grant_singly(context, server, name, account_statements)
 

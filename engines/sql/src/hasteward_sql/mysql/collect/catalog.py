@@ -88,7 +88,10 @@ class Schema:
 
     @property
     def empty(self) -> bool:
-        """Whether the schema holds nothing except hasteward's marker tables."""
+        """Whether the schema has no user table (readable or not), view, routine or event.
+
+        It may still hold the marker tables in which a restore stores its progress.
+        """
         return not (self.content or self.unmovable or self.unread)
 
     @property

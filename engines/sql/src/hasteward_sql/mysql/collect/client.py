@@ -171,10 +171,13 @@ class Server:
     user: str
     client: str
     dumper: str
+    #: the dump program's --help, which shows its version and the options that it knows
     dumper_help: bytes
     flavour: Flavour
     version: str
+    #: the server's lower_case_table_names
     lower_case: int
+    #: the checksum that verifies streams to and from `place`
     algorithm: Algorithm
     galera: bool = False
     password: str = field(repr=False, default="")
@@ -245,8 +248,15 @@ class Server:
         """
         # If our file includes the client's own option files, the client must not read them again after it.
         option = "--defaults-file" if self.option_files else "--defaults-extra-file"
-        first = [f"{option}={password_file}"] if self.password else []
-        return [program, *first, *self.connection(), "--default-character-set=utf8mb4", _PACKET, *options]
+        password_options = [f"{option}={password_file}"] if self.password else []
+        return [
+            program,
+            *password_options,
+            *self.connection(),
+            "--default-character-set=utf8mb4",
+            _PACKET,
+            *options,
+        ]
 
     def connection(self) -> list[str]:
         """Return the client options for user, address and TLS."""
@@ -338,18 +348,21 @@ class Server:
         )
 
     def _takes_connection_string(self) -> bool:
-        """Return whether the dump program accepts a connection string as --host.
+        """Return whether the dump program is known to accept a connection string as --host.
 
-        MariaDB's program does in the releases with Connector/C 3.3 or newer.
+        A dump's session must start with a SET, so that server defaults such as sql_select_limit or a short
+        timeout cannot cut it off. A program without --init-command can still be given that SET as
+        ``--host=init-command={SET ...}``. That works in MariaDB's releases with Connector/C 3.3 or newer.
         """
-        version = _DUMPER_VERSION.search(self.dumper_help)
-        numbers = release(version[1].decode()) if version else ()
-        return numbers >= (10, 11) or (10, 6, 12) <= numbers < (10, 7)
+        match = _DUMPER_VERSION.search(self.dumper_help)
+        dumper_release = release(match[1].decode()) if match else ()
+        return dumper_release >= (10, 11) or (10, 6, 12) <= dumper_release < (10, 7)
 
     def _host(self) -> str:
-        """Return the host that the dump program connects to; "" for the socket.
+        """Return the host to name in the dump program's connection string; "" for the socket.
 
-        If no address was given, the program takes the host from its option files, and its --help shows it.
+        That string overrides --host, so it must repeat the host. If no address was given, the program would
+        take the host from its option files, and its --help shows it.
         """
         if not self.address:
             configured = _HOST.search(self.dumper_help)
@@ -478,8 +491,8 @@ def plain_each(context: EngineContext, servers: Sequence[Server], sql: str) -> l
     for server in servers:
         file = "/dev/stdin"
         options = [*server.asking(), "--batch", "--skip-column-names"]
-        words = server.words(server.client, options, password_file=file)
-        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", _heartbeat_interval(context), sql, *words]
+        client_argv = server.words(server.client, options, password_file=file)
+        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", _heartbeat_interval(context), sql, *client_argv]
         questions.append(Question(server.place, argv, server.feed))
     answers = capture_each(context, questions)
     outputs = []

@@ -124,6 +124,7 @@ def add_keys(
         keys += [ForeignKeyDefinition(*fields) for fields in json.loads(rows.get(part, b"[]"))]
     if not keys:
         return
+    # An interrupted run may have added some of the keys already, or not have dropped them yet.
     existing = {
         (crossing.schema, crossing.table, crossing.key) for crossing in read_crossings(context, server)
     }
@@ -149,10 +150,10 @@ def _restore_index_name(context: EngineContext, server: Server, key: ForeignKeyD
     """
     if not key.indexes or key.name in key.indexes:
         return
-    now = _index_names(_read_clauses(context, server, key.schema, key.table))
-    gone = [name for name in key.indexes if name not in now]
-    if key.name in now and len(gone) == 1:
-        rename = f"RENAME INDEX {identifier(key.name)} TO {identifier(gone[0])}"
+    current_names = _index_names(_read_clauses(context, server, key.schema, key.table))
+    lost_names = [name for name in key.indexes if name not in current_names]
+    if key.name in current_names and len(lost_names) == 1:
+        rename = f"RENAME INDEX {identifier(key.name)} TO {identifier(lost_names[0])}"
         table = qualified(key.schema, key.table)
         server.run(context, f"ALTER TABLE {table} {rename}", what=f"naming the index of {key.name}")
 

@@ -210,12 +210,13 @@ class Recorder:
         # The missing or empty schemas that earlier runs have filled; their entries name no kept schema.
         self._filled = [entry for entry in survey.kept if not entry.name]
         self._versions = _versions(survey.schemas)
+        # Whether this run has announced a change of live data, which a failure may have to retract.
         self._swapped = False
 
     def begun(self) -> None:
         """Record that this restore is about to load. It has not changed live data yet."""
         self._restores = self._restores.begun(self._context.run.id, self._context.run.job)
-        self.unchanged()
+        self.unchanged()  # writes the record
 
     def unchanged(self) -> None:
         """Record that this run has changed no live data. This reverts an earlier call of `swapped`."""
@@ -274,19 +275,23 @@ class Recorder:
             return
         self._context.check_lease()
         self._versions.append(max(self._versions, default=0) + 1)
-        *older, table = (qualified(RECORD, f"{_TABLE_PREFIX}{number}") for number in self._versions)
-        rows = [(entry.live, entry.run, entry.job, entry.made, entry.beside) for entry in filled_schemas]
+        *older_tables, new_table = (
+            qualified(RECORD, f"{_TABLE_PREFIX}{number}") for number in self._versions
+        )
+        filled_rows = [
+            (entry.live, entry.run, entry.job, entry.made, entry.beside) for entry in filled_schemas
+        ]
         self._server.run(
             self._context,
             f"CREATE DATABASE IF NOT EXISTS {identifier(RECORD)}",
             use(RECORD),
-            f"DROP TABLE IF EXISTS {qualified(RECORD, MARKER_TABLE)}, {table}",
+            f"DROP TABLE IF EXISTS {qualified(RECORD, MARKER_TABLE)}, {new_table}",
             create_marker_sql(RECORD),
             set_mark_sql(RECORD, "restores", restores.text.encode()),
             set_mark_sql(RECORD, "subjects", restores.subjects_text.encode()),
-            set_mark_sql(RECORD, "filled", json.dumps(rows).encode()),
-            f"RENAME TABLE {qualified(RECORD, MARKER_TABLE)} TO {table}",
-            *(f"DROP TABLE IF EXISTS {name}" for name in older),
+            set_mark_sql(RECORD, "filled", json.dumps(filled_rows).encode()),
+            f"RENAME TABLE {qualified(RECORD, MARKER_TABLE)} TO {new_table}",
+            *(f"DROP TABLE IF EXISTS {name}" for name in older_tables),
             what="recording the run",
         )
         del self._versions[:-1]

@@ -36,12 +36,12 @@ def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
     if server.address and not server.address.socket:
         return {}  # a data directory beside the client programs may be that of another server
     (row,) = server.rows(context, f"SELECT {', '.join(map(as_hex, ('@@datadir', '@@socket', '@@hostname')))}")
-    words = [value or "" for value in (*row, server.address.host)]
-    answer = capture(context, server.place, ["sh", "-c", _READ_ARIA_UUID, "sh", *words])
+    script_arguments = [value or "" for value in (*row, server.address.host)]
+    answer = capture(context, server.place, ["sh", "-c", _READ_ARIA_UUID, "sh", *script_arguments])
     digits = "".join(answer.stdout.decode("ascii", "replace").split())
     # The script prints nothing if the file is unreadable, or may belong to another server than the socket.
-    known = answer.exit_status == 0 and len(digits) == _UUID_DIGITS and set(digits) != {"0"}
-    return {ARIA: digits} if known else {}
+    is_valid_uuid = answer.exit_status == 0 and len(digits) == _UUID_DIGITS and set(digits) != {"0"}
+    return {ARIA: digits} if is_valid_uuid else {}
 
 
 def holds_data(context: EngineContext, server: Server) -> bool:
@@ -54,5 +54,5 @@ def holds_data(context: EngineContext, server: Server) -> bool:
         markers = {MARKER_TABLE, WAITING, SWAPPED} & schema.tables.keys()
         if not is_ours(name) and not markers:
             queries += [f"SELECT 1 FROM {qualified(name, table)} LIMIT 1" for table in schema.tables]
-    wait = f"SET SESSION lock_wait_timeout = {max(1, round(context.tuning.lock_seconds))}"
-    return any(server.plain(context, "; ".join([wait, *batch])).strip() for batch in batches(queries))
+    set_timeout = f"SET SESSION lock_wait_timeout = {max(1, round(context.tuning.lock_seconds))}"
+    return any(server.plain(context, "; ".join([set_timeout, *batch])).strip() for batch in batches(queries))

@@ -80,7 +80,11 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
 def open_session(
     context: EngineContext, server: Server, what: str
 ) -> contextlib.AbstractContextManager[Coprocess]:
-    """Start a client that answers line by line, and ends with its connection or at the first error."""
+    """Start a client that stays connected between statements, for example to hold a lock.
+
+    It answers line by line, and exits at the first error. It never reconnects, which would silently lose its
+    locks. `what` names the session in error messages.
+    """
     options = [*server.asking(), "--batch", "--skip-column-names", "--unbuffered", "--skip-reconnect"]
     argv = server.words(server.client, options, password_file=FED_DESCRIPTOR)
     return coprocess(context, server.place, argv, what=what, feed=server.feed)

@@ -45,6 +45,7 @@ def needed_first(names: Iterable[str], needs: Needs) -> list[str]:
     ordered = []
 
     def add(name: str) -> None:
+        """Append `name` after everything that it needs. It leaves `waiting` first, so a cycle ends."""
         if name in waiting:
             del waiting[name]
             for other in needs.get(name, ()):

@@ -136,6 +136,7 @@ def _show_views(
             raise
     else:
         return [View(name, create, charset, collation) for name, create, charset, collation in rows]
+    # A syntax error: find the views that cause it.
     if len(name_by_query) > 1:
         views = []
         for show, name in name_by_query.items():
