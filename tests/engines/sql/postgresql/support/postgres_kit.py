@@ -9,6 +9,7 @@ import hmac
 import io
 import os
 import pwd
+import re
 import shutil
 import subprocess
 import tempfile
@@ -83,6 +84,15 @@ def cheap_verifier(password: str) -> str:
     return "SCRAM-SHA-256$1:{}${}:{}".format(*fields)
 
 
+def initial_password(programs: Path) -> str:
+    """Return the text of initdb's password file. Before version 14, initdb cuts a verifier short."""
+    banner = subprocess.check_output([programs / "initdb", "--version"], text=True)
+    major = int(re.findall(r"\d+", banner)[0])
+    if major < 14:
+        return standalone_kit.PASSWORD
+    return cheap_verifier(standalone_kit.PASSWORD)
+
+
 @dataclass
 class Postgres:
     """A real server, run by an unprivileged user; its superuser connects by socket with a password.
@@ -106,7 +116,7 @@ class Postgres:
         self.user = "postgres" if os.getuid() == 0 else pwd.getpwuid(os.getuid()).pw_name
         self.port = free_port()
         word = self.folder / "word"
-        word.write_text(cheap_verifier(standalone_kit.PASSWORD) + "\n")
+        word.write_text(initial_password(self.programs) + "\n")
         if os.getuid() == 0:
             for path in (self.folder, word):
                 shutil.chown(path, self.user)
