@@ -14,7 +14,7 @@ from tests.engines.galera.support.galera_site import Site
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 #: Permissions that triage tries under every role but can do without.
-TRIED = {("get", "secrets"), ("get", "configmaps")}
+TRIED = {("get", "secrets"), ("get", "configmaps"), ("get", "pods/log")}
 
 
 @pytest.fixture
