@@ -39,6 +39,11 @@ def delete(lab: Lab) -> None:
     lab.wait(lambda: not [key for key in lab.objects() if "/past" in key and not key.startswith("Event")], 60)
 
 
+def has_pod_without_sidecar(lab: Lab, name: str) -> bool:
+    specs = [pod["spec"] for pod in lab.get("pods") if pod["metadata"]["name"] == name]
+    return any("sidecar" not in json.dumps(spec.get("initContainers", [])) for spec in specs)
+
+
 def failure(lab: Lab, attempts: int = 1) -> list[str]:
     """The messages of a failed attempt; the Cluster is deleted afterwards."""
 
@@ -106,6 +111,8 @@ def test_the_plugin_recovers_a_backup_of_a_standby_across_a_switchover() -> None
         superuser = {"enableSuperuserAccess": True, "superuserSecret": {"name": "missing"}}
         recover(lab, {"plugin": named}, {"targetTLI": "2", "backupID": backup["backupId"]}, **superuser)
 
+        # The operator recreates the first pod without the plugin's sidecar, which stops its server.
+        lab.wait(lambda: has_pod_without_sidecar(lab, "past-1"), 180)
         lab.wait_ready("past-1", timeout=90)
         assert lab.psql("past-1", "TABLE t") == "1"
         for role, stays in (("postgres", True), ("app", False)):
