@@ -66,8 +66,15 @@ def test_the_repair_that_triage_prints_saves_to_the_claim(lab: Lab, tool: Hastew
     lab.stop("pg-2")
     lab.chaos.lose("pg-2", "./")
     lab.start("pg-2")
-    lab.wait(lambda: "next: hasteward repair" in tool("triage", "pg").stdout, 120)
-    (command,) = advice_in(tool("triage", "pg").stdout).commands
+    reports = []
+
+    def advises_repair() -> bool:
+        # The pod keeps restarting. A triage that meets a restart advises a deeper triage first.
+        reports.append(tool("triage", "pg").stdout)
+        return "next: hasteward repair" in reports[-1]
+
+    lab.wait(advises_repair, 120)
+    (command,) = advice_in(reports[-1]).commands
 
     done = tool.shell(command)
 
