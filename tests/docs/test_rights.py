@@ -21,7 +21,7 @@ from hasteward_standalone.plugin import plugin as standalone
 from hasteward_vault.plugin import plugin as vault
 
 ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs" / "how-to" / "run-without-cluster-admin.md"
+PAGE = ROOT / "docs" / "operate" / "security.md"
 
 
 class Bound(FakeKubernetes):

@@ -83,7 +83,7 @@ def test_no_kustomization_needs_a_symbolic_link(chart: Path) -> None:
 
 
 def test_the_values_of_the_page_are_rendered(chart: Path) -> None:
-    page = (ROOT / "docs/how-to/install-with-flux-or-argo-cd.md").read_text()
+    page = (ROOT / "docs/operate/operator-install.md").read_text()
     shown = by_kind("---\n".join(re.findall(r"```yaml\n(apiVersion.*?)```", page, re.DOTALL)))
     argo = shown["Application"]["spec"]["source"]
 

@@ -218,7 +218,7 @@ def test_a_missing_right_is_reported_before_the_run_starts(
 
     assert done.code == 4
     assert "create pods/exec, update leases.coordination.k8s.io" in done.err
-    assert "the Role in run-without-cluster-admin" in done.err
+    assert "the Role in docs/operate/security.md" in done.err
     assert cli.toy.given == []
 
 

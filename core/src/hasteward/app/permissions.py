@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from hasteward.ports.request import ClusterRequest
 
 #: where the required permissions are documented
-GRANT = "grant them (see the Role in run-without-cluster-admin)"
+GRANT = "grant them (see the Role in docs/operate/security.md)"
 #: core holds a Lease on the cluster while one of these is used
 _LEASED = (Capability.DUMP, Capability.RESTORE, Capability.HEAL, Capability.NATIVE)
 _LEASE_VERBS = ("get", "create", "update")

@@ -19,7 +19,7 @@ def check_related_objects(context: EngineContext, cluster: ClusterRef, names: Se
             raise Refused(
                 f"{reason}; a restore must know them, because the operator may undo it",
                 hint="grant list on poolers, databases, publications and subscriptions of postgresql.cnpg.io"
-                " (the Role in run-without-cluster-admin)",
+                " (the Role in docs/operate/security.md)",
                 code="restore.surroundings_unread",
             )
         case Unread(reason):
