@@ -26,15 +26,27 @@ exclude_patterns = [".*", "**/.*", "dist"]
 html_theme = "furo"
 html_title = f"{project} {release}"
 html_copy_source = html_show_copyright = html_use_index = False
+html_search_scorer = "scorer.js"
+
+#: The lists of these pages are the navigation.
+CONTENTS_PAGES = (root_doc, "docs/developers/README")
+#: These pages contain almost every word of the manual, so their text would match every search.
+UNSEARCHED_PAGES = re.compile(r"docs/README|docs/developers/api.*")
 
 
 def add_navigation(_app: Sphinx, name: str, source: list[str]) -> None:
-    """The lists of the start page are the navigation. Sphinx warns of a page that they lack."""
-    if name == root_doc:
+    """Turn the lists of a contents page into navigation. Sphinx warns of a page that no list has."""
+    if name in CONTENTS_PAGES:
         for section in source[0].split("\n## ")[1:]:
             links = re.findall(r"^\* \[(.+?)\]\((.+?)\.md\)", section, re.MULTILINE)
             entries = "".join(f"{title} <{page}>\n" for title, page in links)
             source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {section.splitlines()[0]}\n\n{entries}```\n"
+
+
+def hide_from_search(_app: Sphinx, name: str, source: list[str]) -> None:
+    """Leave a page's text out of the search. `index_names` still makes the API's names searchable."""
+    if UNSEARCHED_PAGES.fullmatch(name):
+        source[0] = f"---\nno-search: true\n---\n{source[0]}"
 
 
 def show_example(app: Sphinx, name: str, source: list[str]) -> None:
@@ -45,7 +57,7 @@ def show_example(app: Sphinx, name: str, source: list[str]) -> None:
 
 
 def index_names(app: Sphinx, page: nodes.document) -> None:
-    """Let a search for a public name find its definition first."""
+    """Let a search for a public name find its definition."""
     if module := re.fullmatch(r"Python API: (\S+)", page.next_node(nodes.title).astext()):
         for section in page.findall(nodes.section):
             if heading := re.fullmatch(r"(class|function|type|constant) (\w+)", section[0].astext()):
@@ -64,6 +76,7 @@ def write_index(app: Sphinx, _error: Exception | None) -> None:
 def setup(app: Sphinx) -> None:
     """Sphinx calls this first."""
     app.connect("source-read", add_navigation)
+    app.connect("source-read", hide_from_search)
     app.connect("source-read", show_example)
     app.connect("doctree-read", index_names)
     app.connect("build-finished", write_index)

@@ -1,4 +1,4 @@
-"""The five commands of the manual, on plain Debian: to a nightly, verified backup with mail on failure.
+"""Runs the server quickstart and the README's installation as written, on plain Debian.
 
 Debootstrap makes each root once, below /var/tmp, and the test works on a copy. Only downloads use this
 machine's network; PostgreSQL, cron and the SMTP server run in namespaces of their own.
@@ -10,7 +10,6 @@ import email
 import email.policy
 import json
 import os
-import re
 import shutil
 import ssl
 import subprocess
@@ -20,6 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from pages import steps, untrue
 
 pytestmark = [
     pytest.mark.long,
@@ -29,7 +29,7 @@ pytestmark = [
 ]
 
 ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs" / "how-to" / "back-up-by-a-timer.md"
+PAGE = ROOT / "docs/start/quickstart-server.md"
 ROOTS = Path("/var/tmp/hasteward-roots")
 ENVIRONMENT = {
     "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
@@ -143,8 +143,9 @@ def debian(suite: str, tmp_path: Path) -> Iterator[Debian]:
 @pytest.mark.sweep(1)
 @pytest.mark.parametrize("suite", ["bookworm", "trixie"])
 def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: Debian) -> None:
-    block = PAGE.read_text().partition("```console\n")[2].partition("```")[0]
-    pipx, install, restic, init, timer = re.findall(r"^\$ (.*)", block, re.MULTILINE)
+    setup, _, rest = PAGE.read_text().partition("\n## ")
+    pipx, install, restic, init, timer = (step.command for step in steps(setup))
+    checks = list(steps(rest))
     debian.sh(SERVER, online=True)
     debian.sh(START)
 
@@ -166,6 +167,11 @@ def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: De
     }
     assert list(debian.folder.glob("var/mail/admin/new/*")) == []
 
+    outputs = [debian.sh(check.command) for check in checks]
+    assert list(untrue(checks, outputs)) == []
+    (test_mail,) = debian.wait_for("var/mail/admin/new/*")
+    test_mail.unlink()
+
     debian.sh("service postgresql stop; sed -i 's/30 4 /* * /' /etc/hasteward/config.toml")
     mail = debian.wait_for("var/mail/admin/new/*")[0].read_bytes()
     message = email.message_from_bytes(mail, policy=email.policy.default)
@@ -181,3 +187,22 @@ def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: De
     home = debian.folder / "var/lib/postgresql/it's 100%"
     assert [line.split()[0] for line in (home / "with").read_text().splitlines()] == ["0", "*/5"]
     assert (home / "without").read_text() == "0 0 1 1 * true\n"
+
+
+@pytest.mark.parametrize("suite", ["trixie"])
+def test_the_readme_leads_to_a_first_backup(debian: Debian) -> None:
+    readme = steps((ROOT / "README.md").read_text())
+    # CI runs `make`, and tests/docs/test_quickstart.py runs the triage.
+    here = [step for step in readme if not step.command.startswith(("make ", "hasteward triage"))]
+    install, restic, *first_backup, fewer_engines = here
+    ensurepath = "PATH=~/.local/bin:$PATH"
+    debian.sh(f"{SERVER}apt-get install --yes pipx", online=True)
+    debian.sh(START)
+
+    debian.sh(f"{ensurepath}; {install.command}; {restic.command}", online=True)
+    output = debian.sh("\n".join([ensurepath, *(step.command for step in first_backup)]))
+    debian.sh(fewer_engines.command, online=True)
+
+    assert list(untrue(first_backup[-1:], [output])) == []
+    engines = json.loads(debian.sh(f"{ensurepath}; hasteward engines --output json"))["data"]["engines"]
+    assert [engine["name"] for engine in engines] == ["cnpg", "vault"]

@@ -1,10 +1,11 @@
-"""The tutorial is run as it is written: its commands, their exit codes, the output that it shows."""
+"""Runs the Kubernetes quickstart and the README's triage as written, and compares statuses and output."""
 
 from __future__ import annotations
 
 import os
 import re
 import secrets
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -14,7 +15,7 @@ import pytest
 from pages import Step, steps, typed_in, untrue
 
 ROOT = Path(__file__).parents[2]
-TUTORIAL = ROOT / "docs" / "tutorial" / "first-backup-and-restore.md"
+QUICKSTART = ROOT / "docs/start/quickstart-kubernetes.md"
 #: It needs 20 s of CPU time; allow for a busy machine.
 TIMEOUT = 600
 
@@ -41,9 +42,13 @@ def shell(tmp_path: Path) -> Iterator[tuple[str, dict[str, str]]]:
 @pytest.mark.servers
 @pytest.mark.wide
 @pytest.mark.timeout(TIMEOUT + 60)
-def test_the_tutorial_runs_as_it_is_written(shell: tuple[str, dict[str, str]], tmp_path: Path) -> None:
+def test_the_quickstart_runs_as_it_is_written(shell: tuple[str, dict[str, str]], tmp_path: Path) -> None:
     name, environment = shell
-    found = list(steps(TUTORIAL.read_text(encoding="utf-8")))
+    found = [Step(f"cd {shlex.quote(str(ROOT))}"), *steps(QUICKSTART.read_text(encoding="utf-8"))]
+    # The README shows the triage of a crashed replica, so it runs once the quickstart has crashed one.
+    readme = steps((ROOT / "README.md").read_text(encoding="utf-8"))
+    (triage,) = (step for step in readme if step.command.startswith("hasteward triage"))
+    found.insert(found.index(Step("hasteward lab break stop pg-3")) + 1, triage)
     # Use the test's own lab name.
     commands = [re.sub(r"(hasteward lab [a-z]+)", rf"\1 --name {name}", step.command) for step in found]
 
