@@ -50,4 +50,4 @@ def test_jobs_of_a_page_are_understood(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 def test_the_pages_contain_examples() -> None:
-    assert {"configuration.md", "be-told-when-a-run-fails.md"} <= set(PAGES)
+    assert {"configuration.md", "monitoring.md"} <= set(PAGES)

@@ -23,7 +23,14 @@ from hasteward.testing import VirtualClock
 
 pytestmark = [pytest.mark.wide, needs("restic-rest-server")]
 
-PAGE = (Path(__file__).parents[2] / "docs" / "how-to" / "watch-a-fleet.md").read_text(encoding="utf-8")
+
+def section(page: str, heading: str) -> str:
+    """Return the text from this heading to the next heading of the second level."""
+    text = (Path(__file__).parents[2] / "docs" / "operate" / page).read_text(encoding="utf-8")
+    return text.split(f"# {heading}\n")[1].split("\n## ")[0]
+
+
+PAGE = section("monitoring.md", "Monitor a fleet of servers") + section("repositories.md", "From a GPG file")
 
 
 def block(kind: str, word: str = "") -> str:

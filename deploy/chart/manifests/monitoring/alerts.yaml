@@ -1,5 +1,5 @@
 # Prometheus: rule_files: [alerts.yaml]. With the Prometheus Operator it is the `spec` of a PrometheusRule;
-# docs/how-to/monitor.md has the command.
+# docs/operate/monitoring.md has the command.
 groups:
   - name: hasteward
     rules:

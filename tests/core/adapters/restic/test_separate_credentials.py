@@ -26,7 +26,7 @@ from hasteward.domain.snapshots.listing import SnapshotTags
 
 pytestmark = pytest.mark.wide
 
-PAGE = (Path(__file__).parents[4] / "docs/how-to/copy-to-another-repository.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[4] / "docs/operate/repositories.md").read_text(encoding="utf-8")
 S3 = {
     "first": {"AWS_ACCESS_KEY_ID": "first", "AWS_SECRET_ACCESS_KEY": "first-secret"},
     "second": {"AWS_ACCESS_KEY_ID": "second", "AWS_SECRET_ACCESS_KEY": "second-secret"},

@@ -21,7 +21,7 @@ from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PASSWORD = "correct horse battery"
-PAGE = Path(__file__).parents[4] / "docs" / "how-to" / "where-the-password-comes-from.md"
+PAGE = Path(__file__).parents[4] / "docs" / "operate" / "repositories.md"
 SECRETS = "/api/v1/namespaces/db/secrets"
 ROLES = "/apis/rbac.authorization.k8s.io/v1/namespaces/db"
 BINDING = {

@@ -22,7 +22,7 @@ from stores import EVERYTHING, s3_server
 from hasteward.adapters.restic.program import ResticProgram, find_program
 
 ROOT = Path(__file__).parents[4]
-PAGE = ROOT / "docs" / "how-to" / "keep-backups-that-nobody-can-remove.md"
+PAGE = ROOT / "docs" / "operate" / "immutable.md"
 _ROOT = ("ROOTKEY0000000000001", "the secret of the root account")
 BUCKET = "my-backups"
 
