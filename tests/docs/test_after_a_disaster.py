@@ -1,4 +1,4 @@
-"""Runs the page "After a disaster" as written: the lab that made the backup is gone, a new one is empty."""
+"""Runs the page "Disaster recovery" as written: the lab that made the backup is gone, a new one is empty."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
 
-PAGE = (Path(__file__).parents[2] / "docs/how-to/recover-from-nothing.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs/recovery/disaster.md").read_text(encoding="utf-8")
 FILL = "CREATE TABLE t (n int PRIMARY KEY, word text); INSERT INTO t VALUES (1, 'one'), (20, 'twenty');"
 
 

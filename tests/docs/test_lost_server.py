@@ -20,7 +20,7 @@ from tests.compatibility.released_files import unpack
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 TESTS = Path(__file__).parents[1]
-PAGE = (TESTS.parent / "docs/how-to/recover-from-nothing.md").read_text(encoding="utf-8")
+PAGE = (TESTS.parent / "docs/recovery/disaster.md").read_text(encoding="utf-8")
 PASSWORD = "all that is left"
 SERVER = """
 bin=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
