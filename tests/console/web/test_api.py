@@ -29,7 +29,7 @@ from tests.console.support.running_console import (
 )
 
 pytestmark = pytest.mark.wide
-PAGE = Path(__file__).parents[3] / "docs/how-to/use-the-console.md"
+PAGE = Path(__file__).parents[3] / "docs/operate/console.md"
 
 
 @pytest.fixture(scope="module")
