@@ -23,7 +23,7 @@ def needs(*programs: str) -> pytest.MarkDecorator:
 
 
 def test_everything_has_the_same_version(tracked: list[tuple[str, str]]) -> None:
-    ours = re.compile(r"(?!tests/(?!lab/)|CHANGELOG|docs/how-to/write-)")
+    ours = re.compile(r"(?!tests/(?!lab/)|CHANGELOG|docs/developers/plugins)")
     version = re.compile(r'(?:^version ?[=:] "?|newTag: |hasteward[:-])(\d+\.\d+\.\d+)', re.MULTILINE)
 
     found = {(name, one) for name, text in tracked if ours.match(name) for one in version.findall(text)}
@@ -82,8 +82,9 @@ def test_what_would_spoil_a_release_is_refused_before_anything_is_built(checkout
 @pytest.mark.timeout(1800)
 def test_a_release_names_its_image_and_is_verified_by_the_commands_of_the_manual(checkout: Path) -> None:
     image, files = "registry.example.com:5000/team/hasteward", checkout / "dist/release"
-    page = (checkout / "docs/how-to/make-and-verify-a-release.md").read_text()
-    verify = " && ".join(re.findall(r"^\$ ((?:gpg|sha256sum) .*)", page, re.MULTILINE))
+    page = (checkout / "docs/developers/lab.md").read_text()
+    security = (checkout / "docs/operate/security.md").read_text()
+    verify = " && ".join(re.findall(r"^\$ ((?:gpg|sha256sum) .*)", security, re.MULTILINE))
 
     done = run(checkout, "tools/release", KEY, image)
 

@@ -1,4 +1,4 @@
-"""The how-to pages show the toy's files as they are, or link to them."""
+"""The page on engines shows the toy's files as they are, or links to them."""
 
 from __future__ import annotations
 
@@ -9,12 +9,11 @@ import pytest
 
 pytestmark = pytest.mark.wide
 
-HOW_TO = Path(__file__).parents[2] / "docs" / "how-to"
-PAGES = ("write-an-engine.md", "prove-an-engine-on-real-servers.md")
+PAGE = Path(__file__).parents[2] / "docs" / "developers" / "engines.md"
 
 
 def test_every_file_of_the_toy_is_shown_as_it_is_or_linked(toy: Path) -> None:
-    page = "".join((HOW_TO / name).read_text(encoding="utf-8") for name in PAGES)
+    page = PAGE.read_text(encoding="utf-8")
     shown = re.findall(r"^```(?:toml|python)\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     files = {
         path.relative_to(toy).as_posix(): path.read_text(encoding="utf-8")

@@ -15,7 +15,7 @@ import pytest
 pytestmark = pytest.mark.wide
 
 PLUGIN = Path(__file__).with_name("hasteward-weights")
-PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "write-a-plugin.md"
+PAGE = Path(__file__).parents[2] / "docs" / "developers" / "plugins.md"
 
 
 def test_the_page_shows_its_files() -> None:

@@ -17,7 +17,7 @@ from hasteward.testing.conformance import TriageConformance
 pytestmark = pytest.mark.wide
 
 ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs" / "how-to" / "write-an-engine.md"
+PAGE = ROOT / "docs" / "developers" / "engines.md"
 
 
 @pytest.fixture
