@@ -52,7 +52,7 @@ def _rows(console: subprocess.Popen[str]) -> Iterator[tuple[str, str, str]]:
         yield title, f"{statistics.median(get(path)[0] for _ in range(ROUNDS)):.0f} ms"
     get("/api/v1/openapi.json")
     peak = Path(f"/proc/{console.pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0]
-    yield "its memory, at most", f"{int(peak) * 1024 / 1e6:.0f} MB"
+    yield "peak memory", f"{int(peak) * 1024 / 1e6:.0f} MB"
 
 
 def measured() -> Iterator[str]:
@@ -73,7 +73,7 @@ def measured() -> Iterator[str]:
             finally:
                 console.terminate()
     seconds = float(subprocess.check_output([sys.executable, "-c", _IMPORT]))
-    rows.append(("added to the start of other commands, processor time", f"{1000 * seconds:.1f} ms"))
+    rows.append(("added to the start of other commands, CPU time", f"{1000 * seconds:.1f} ms"))
     yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
     yield f"{CLUSTERS:,} clusters with {BACKUPS:,} backups in {REPOSITORIES} repositories."
     yield from ("", "|  | measured |", "| --- | --- |")

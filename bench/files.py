@@ -67,7 +67,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
     (quick, small), (slow, large) = (map(statistics.median, zip(*later[one], strict=True)) for one in later)
     version = subprocess.run(["restic", "version"], capture_output=True, text=True, check=True).stdout
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; restic {version.split()[1]}."
-    yield f"{FILES:,} files of {megabytes} MB on this machine; {rounds} times, {CHANGED} of them change."
+    yield f"{FILES:,} files of {megabytes} MB in total. {CHANGED} files change before each of {rounds} later backups."
     yield ""
     for row in (
         ("", "restic", "hasteward", "ratio (lower is better)"),
@@ -79,7 +79,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
             f"{first[ours] / first[raw]:.2f} times",
         ),
         ("later backup", f"{quick:.2f} s", f"{slow:.2f} s", f"{slow / quick:.2f} times"),
-        ("it adds", f"{small / 1024:.0f} KiB", f"{large / 1024:.0f} KiB", f"{large / small:.2f} times"),
+        ("data added", f"{small / 1024:.0f} KiB", f"{large / 1024:.0f} KiB", f"{large / small:.2f} times"),
     ):
         line = f"| {' | '.join(row)} |"
         print(line, flush=True)

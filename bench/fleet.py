@@ -65,7 +65,7 @@ def processor_time() -> float:
 
 
 def row(title: str, environment: dict[str, str]) -> str:
-    """One run, with the processor time of hasteward and all its restics."""
+    """One run, with the CPU time of hasteward and all its restics."""
     before = processor_time()
     taken = hasteward("get", "status", "--fleet", **environment)
     cpu = processor_time() - before
@@ -86,15 +86,15 @@ def measured() -> Iterator[str]:
         yield f"{REPOSITORIES} repositories in directories, {CLUSTERS} clusters, {BACKUPS:,} backups."
         before = processor_time()
         run(["restic", "--no-cache", "--no-lock", "-r", str(folder / "model"), "cat", "config"], **own)
-        yield f"restic needs {processor_time() - before:.2f} s of processor time to open one."
+        yield f"restic needs {processor_time() - before:.2f} s of CPU time to open one repository."
         yield ""
-        yield "| `get status --fleet` | time | processor time | of that hasteward's | its memory |"
+        yield "| `get status --fleet` | time | CPU time | hasteward's share | peak memory |"
         yield "| --- | --- | --- | --- | --- |"
         yield row("the first time", own)
         yield row("the second time", own)
         for config in folder.glob("host-*/config"):
             config.chmod(0o400)  # counts as a change
-        yield row("after all have changed; as for repositories on servers", own)
+        yield row("after every repository has changed", own)
 
 
 def main() -> None:

@@ -122,7 +122,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         bench = GaleraBench(lab, Path(scratch), rounds, environment)
         fill(lab, megabytes)
         yield f"Measured {datetime.now(UTC).date()} on {machine()}; {versions(bench)}."
-        yield f"{rounds} runs; load of the machine before them: {load:.1f}."
+        yield f"{rounds} runs; load average at the start: {load:.1f}."
         yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
         yield from table(("hasteward itself", ""), ourselves(bench))
 

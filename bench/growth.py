@@ -55,7 +55,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
             yield from rows("MariaDB", mariadb, megabytes * 8 // 15, rounds)
 
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; runs of each size: {rounds}."
-    yield from table(("on one host", "sizes", "times", "factor of the time", "our memory"), both())
+    yield from table(("on one host", "sizes", "times", "time ratio", "peak memory"), both())
 
 
 if __name__ == "__main__":

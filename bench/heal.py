@@ -188,8 +188,8 @@ def page(megabytes: int, rounds: int) -> Iterator[str]:
         for name, split in both.items():
             splits[name].append(split)
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; {programs}, MariaDB {mariadb}."
-    yield f"{megabytes} MB of rows; runs of each way: {rounds}."
-    heads = ("repair by", "until healthy", "ours", "data movement", "waits")
+    yield f"{megabytes} MB of rows; runs per tool: {rounds}."
+    heads = ("repair by", "until healthy", "hasteward", "data movement", "waits")
     yield from table(heads, (row(name, found) for name, found in splits.items()))
 
 

@@ -46,7 +46,7 @@ SELECT count(*), sum(hash_record_extended(authors, 0)) FROM authors;
 SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1;
 SELECT conname, convalidated FROM pg_constraint WHERE connamespace = 'public'::regnamespace ORDER BY 1;
 """
-HEADS = ("", "time", "our memory", "the largest program that we run", "more disk space, at most")
+HEADS = ("", "time", "peak memory", "largest child process", "peak additional disk space")
 SAMPLE_SECONDS = 1
 
 

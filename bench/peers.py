@@ -122,9 +122,9 @@ def main(what: str, script: str, measured: Callable[[Asked], Iterable[str]], *, 
     shapes = {place: chosen.shape or PLACES[place] for place in chosen.place or PLACES}
     asked = Asked(chosen.megabytes, chosen.rounds, shapes, chosen.large_pool)
     head = (
-        f"Measured {datetime.now(UTC).date()} on {machine()}; runs of each way: {asked.rounds};"
-        f" restic's compression in all: {os.environ.get('RESTIC_COMPRESSION', 'auto')};"
-        f" load average before them: {os.getloadavg()[0]:.1f}."
+        f"Measured {datetime.now(UTC).date()} on {machine()}; runs per tool: {asked.rounds};"
+        f" restic compression: {os.environ.get('RESTIC_COMPRESSION', 'auto')};"
+        f" load average at the start: {os.getloadavg()[0]:.1f}."
     )
     print(head, flush=True)
     lines = [head, *measured(asked)]

@@ -174,7 +174,7 @@ def critical_path(on: Server) -> Iterator[Row]:
 
     for kind, times in pieces.items():
         yield f"measured: {kind}", f"{', '.join(f'{one:.2f}' for one in sorted(times, reverse=True))} s"
-    yield "measured: all of it; our memory", f"{taken.wall:.2f} s; {taken.mib:.0f} MiB"
+    yield "measured: all of it; peak memory", f"{taken.wall:.2f} s; {taken.mib:.0f} MiB"
     for cores in CORES:
         yield f"**calculated** for {cores} cores", f"{taken.wall - shared(2) + shared(cores):.1f} s"
 

@@ -209,7 +209,7 @@ def critical_path(on: Server) -> Iterator[Row]:
         yield f"measured: {kind.replace('foreign', 'foreign keys')}", f"{times} s", ""
     fixed = taken.wall - ours(2)
     yield "measured: start, checks and swap; restic restore", f"{fixed:.2f} s", f"{fetching:.2f} s"
-    yield "measured: our memory", f"{taken.mib:.0f} MiB", ""
+    yield "measured: peak memory", f"{taken.mib:.0f} MiB", ""
     for cores in CORES:
         yield f"**calculated** for {cores} cores", f"{fixed + ours(cores):.1f} s", f"{theirs(cores):.1f} s"
 

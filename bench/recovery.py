@@ -27,7 +27,7 @@ from verify import WHERE, server
 
 from hasteward_lab.programs import postgres_bin
 
-HEADS = ("", "by hand", "hasteward", "time, of that by hand (at most 1.2)", "our memory")
+HEADS = ("", "by hand", "hasteward", "time ratio (lower is better)", "peak memory")
 WORK = "UPDATE orders SET price = price + 1 WHERE id % 10 = 0"
 ACCIDENT = "DELETE FROM orders WHERE id <= 100"
 TOTAL = "SELECT count(*), sum(price) FROM orders"
@@ -179,7 +179,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
                     yield compared(case, runs)
 
     yield f"Measured {datetime.now(UTC).date()} on {machine()}."
-    yield f"Runs of each way: {rounds}, and one at a tenth of the size."
+    yield f"Runs per tool: {rounds}, and one at a tenth of the size."
     yield from table(HEADS, rows())
 
 

@@ -38,7 +38,7 @@ DELETE FROM orders WHERE id % 100 = 1 AND id <= {rows};
 UPDATE orders SET price = -1 WHERE id % 100 = 2 AND id <= {rows};
 """
 TOTALS = "SELECT count(*), sum(id), sum(customer), sum(price), sum(length(note)) FROM orders"
-HEADS = ("", "rows", "copy and pt-table-sync", "hasteward", RATIO, "our memory", "largest child process")
+HEADS = ("", "rows", "copy and pt-table-sync", "hasteward", RATIO, "peak memory", "largest child process")
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +150,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
     rows = round(megabytes * 1_000_000 // ROW_BYTES, -2)
     peer = subprocess.run(["pt-table-sync", "--version"], capture_output=True, text=True, check=True)
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; {peer.stdout.strip()}."
-    yield f"Runs of each way: {rounds} with about {megabytes} MB of rows, and one at ten times the size."
+    yield f"Runs per tool: {rounds} with about {megabytes} MB of rows, and one at ten times the size."
     yield ""
     yield printed(HEADS)
     yield printed(("---",) * len(HEADS))

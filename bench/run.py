@@ -21,7 +21,7 @@ from measure import RATIO, Taken, hasteward, machine, median_of, page_of, pipe, 
 
 from hasteward_lab.lab import Lab
 
-VERBS = ("", "init", "backup", "get", "restore", "export", "triage", "engines", "doctor", "config", "version")
+VERBS = ("", "backup")
 #: a row of some 420 bytes that compresses to a half, as business data does
 FILL = """CREATE TABLE big AS SELECT i, md5(i::text) a, md5((-i)::text) || repeat(md5((i % 997)::text), 10) b
 FROM generate_series(1, {rows}) i"""
@@ -92,7 +92,7 @@ def backups(bench: Bench) -> Iterator[Row]:
     size = bench.ours[0].data["size"]
     what = f"backup of {size / 1e6:.0f} MB, raw: kubectl exec pg_dumpall \\| restic"
     yield row(what, statistics.median(raw), wall)
-    yield row("the same, raw: cat FILE \\| restic, no cluster at all", statistics.median(alone), wall)
+    yield row("the same backup, raw: cat FILE \\| restic", statistics.median(alone), wall)
     again = [
         (
             pipe(f"{dump} | {save}", **store(bench, f"raw{turn}")),
@@ -153,14 +153,14 @@ def ourselves(bench: Bench) -> Iterator[Row]:
     triage = [hasteward("triage", *bench.where, **bench.environment) for _ in range(bench.rounds * 3)]
     idle = statistics.median(taken.cpu for taken in triage)
     cpu = (statistics.median(taken.cpu for taken in bench.ours) - idle) / size * 1e9
-    yield "own processor time of a backup", f"{cpu:.2f} s/GB"
-    yield "memory of a backup, at most", f"{max(taken.mib for taken in bench.ours):.0f} MiB"
-    yield "triage of three members, wall", f"{statistics.median(taken.wall for taken in triage):.2f} s"
-    yield "triage, own processor time", f"{idle:.2f} s"
+    yield "own CPU time of a backup", f"{cpu:.2f} s/GB"
+    yield "peak memory of a backup", f"{max(taken.mib for taken in bench.ours):.0f} MiB"
+    yield "triage of three members", f"{statistics.median(taken.wall for taken in triage):.2f} s"
+    yield "triage, own CPU time", f"{idle:.2f} s"
 
 
 def startup() -> Iterator[Row]:
-    """`--help` of the root and of every command, against a bare Python."""
+    """`--help` of the root and of a command, against a bare Python."""
     bare = median_of(9, lambda: run([sys.executable, "-c", "pass"]))
     yield "python -c pass", f"{bare * 1000:.0f} ms", "1.0"
     for verb in VERBS:
@@ -176,6 +176,12 @@ def table(heads: Row, rows: Iterator[Row]) -> Iterator[str]:
         line = f"| {' | '.join(cells)} |"
         print(line, flush=True)
         yield line
+
+
+def print_table(heads: Row, rows: Iterable[Row]) -> None:
+    """Print a table that helps with tuning, and does not belong on the page."""
+    for cells in (heads, *rows):
+        print(f"| {' | '.join(cells)} |", flush=True)
 
 
 def measured(megabytes: int, rounds: int) -> Iterator[str]:

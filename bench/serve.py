@@ -19,7 +19,7 @@ COLUMNS = (
     "databases",
     "ready after",
     "memory",
-    "processor time",
+    "CPU time",
     "requests for each database",
     "other requests",
     "99 % of the backups begin within",

@@ -72,7 +72,7 @@ def crowd(folder: Path, key: Sealed) -> None:
 
 
 def taken(once: Callable[[], object]) -> tuple[float, float]:
-    """Its time, and the processor time of all its programs."""
+    """Its time, and the CPU time of all its programs."""
     before, begun = processor_time(), datetime.now(UTC)
     once()
     return (datetime.now(UTC) - begun).total_seconds(), processor_time() - before
@@ -86,7 +86,7 @@ def against_pipe(folder: Path, client: str, via: tuple[str, ...], rounds: int) -
         ("backup",): f"{client}/pg_dumpall | restic -r {theirs} backup --stdin",
         ("restore", "--yes"): f"restic -r {theirs} dump latest stdin | {psql}",
     }
-    yield f"|  | raw | hasteward | {RATIO} | processor time: raw | hasteward |"
+    yield f"|  | raw | hasteward | {RATIO} | CPU time: raw | hasteward |"
     yield "| --- | --- | --- | --- | --- | --- |"
     for words, line in pipes.items():
         turns = []
@@ -134,13 +134,13 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         _, opening = taken(partial(restic, folder, "--no-lock", "cat", "config"))
         yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
         yield f"{rounds} runs with {megabytes} MB of rows in PostgreSQL, on one host."
-        yield f"restic needs {opening:.2f} s of processor time to open the repository."
+        yield f"restic needs {opening:.2f} s of CPU time to open the repository."
         yield ""
         yield from against_pipe(folder, client, via, rounds)
         yield ""
         yield (
-            f"| one run on S3, {DELAY * 1000:.0f} ms away | empty: time | processor time | requests"
-            f" | {SNAPSHOTS:,} snapshots: time | processor time | requests |"
+            f"| one run on S3, {DELAY * 1000:.0f} ms away | empty: time | CPU time | requests"
+            f" | {SNAPSHOTS:,} snapshots: time | CPU time | requests |"
         )
         yield "| --- | --- | --- | --- | --- | --- | --- |"
         empty = dict(on_s3(folder, via, megabytes))
