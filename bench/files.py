@@ -67,7 +67,8 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
     (quick, small), (slow, large) = (map(statistics.median, zip(*later[one], strict=True)) for one in later)
     version = subprocess.run(["restic", "version"], capture_output=True, text=True, check=True).stdout
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; restic {version.split()[1]}."
-    yield f"{FILES:,} files of {megabytes} MB in total. {CHANGED} files change before each of {rounds} later backups."
+    yield f"{FILES:,} files of {megabytes} MB in total."
+    yield f"{CHANGED} files change before each of {rounds} later backups."
     yield ""
     for row in (
         ("", "restic", "hasteward", "ratio (lower is better)"),

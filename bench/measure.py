@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import shlex
 import statistics
 import subprocess
 import sys
@@ -121,7 +122,10 @@ def keep(script: str, lines: Iterable[str]) -> None:
     begin, end = f"<!-- bench/{Path(script).name} -->\n", "<!-- end -->\n"
     head, rest = PAGE.read_text(encoding="utf-8").split(begin)
     _, tail = rest.split(end, 1)
-    PAGE.write_text(head + begin + "\n".join(lines) + "\n" + end + tail, encoding="utf-8")
+    options = [option for option in sys.argv[1:] if option != "--write"]
+    command = shlex.join(["python", f"bench/{Path(script).name}", *options])
+    part = "\n".join([f"`{command}`", "", *lines, ""])
+    PAGE.write_text(head + begin + part + end + tail, encoding="utf-8")
     print(f"wrote {PAGE}", file=sys.stderr)
 
 

@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from galera import CLIENT, settled
 from measure import hasteward, pipe, run
 from peers import CORES, HEADS, OURS, Asked, Repositories, Row, in_turn, main, repositories, side_by_side
-from run import table
+from run import print_table, table
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.mariadb import hand
@@ -207,7 +207,7 @@ def measured(asked: Asked) -> Iterator[str]:
     for place in asked.shapes:
         yield from table(("in the lab" if place == "lab" else "on one host", *HEADS[1:]), rows(place))
     if path:
-        yield from table(("restore of the large database, by pieces", OURS), iter(path))
+        print_table(("restore of the large database, by pieces", OURS), path)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from measure import hasteward, pipe
 from peers import CORES, HEADS, OURS, Asked, Repositories, Row, in_turn, main, repositories, side_by_side
-from run import table
+from run import print_table, table
 from verify import WHERE, server
 
 from hasteward_lab.lab import Lab
@@ -228,7 +228,7 @@ def measured(asked: Asked) -> Iterator[str]:
     for place in asked.shapes:
         yield from table(("in the lab" if place == "lab" else "on one host", *HEADS[1:]), rows(place))
     if path:
-        yield from table(("restore of the large database, by pieces", OURS, "pg_restore -j"), iter(path))
+        print_table(("restore of the large database, by pieces", OURS, "pg_restore -j"), path)
 
 
 if __name__ == "__main__":

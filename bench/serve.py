@@ -77,7 +77,7 @@ def main() -> None:
         costs.append(cost(clusters, chosen.seconds))
         tell(row(costs[-1]))
     for line in names(costs[-1]):
-        tell(line)
+        print(line)
     if chosen.write:
         keep(__file__, lines)
 
