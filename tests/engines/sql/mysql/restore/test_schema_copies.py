@@ -23,6 +23,7 @@ from hasteward.ports.context import TakeoverOptions
 from tests.engines.sql.mysql.support.death_kit import FORGET
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
 from tests.engines.standalone.support import standalone_kit
+from tests.support.pages import documented_grants
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 CLUSTER = standalone_kit.CLUSTER
@@ -321,6 +322,28 @@ def test_a_selection_is_warned_of_verified_and_restored(server: Any, steward: An
     restored(steward, force=True)
     left = "SELECT * FROM s.log; SELECT * FROM s.parent; SELECT c FROM s.w; SELECT * FROM far.f"
     assert server.sql(left) == "2\n7\n"
+
+
+@pytest.mark.long
+def test_the_grants_of_the_manual_suffice(server: Any, steward: Any) -> None:
+    def grant(purpose: str) -> None:
+        server.sql(documented_grants("mariadb", purpose).replace("hasteward@", "few@").replace("shop.", "s."))
+
+    if isinstance(server, MySQL):
+        server.sql("SET GLOBAL partial_revokes = OFF")
+    grant("backup")
+    Path(steward.options["secret_file"]).write_text("change-me")
+    steward.options["db_user"] = "few"
+    before = server.content("s")
+    steward.backup()
+    server.sql("DELETE FROM s.t")
+
+    grant("restore")
+    grant("definers in MySQL" if isinstance(server, MySQL) else "definers in MariaDB")
+    restored(steward, "s")
+    assert server.content("s").split() == before.split()
+    steward.undo()
+    assert server.sql("SELECT COUNT(*) FROM s.t") == "0\n"
 
 
 @pytest.mark.long

@@ -12,6 +12,7 @@ from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import PASSWORD
+from tests.support.pages import documented_grants
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
@@ -71,6 +72,26 @@ def test_the_owner_backs_up_verifies_restores_and_undoes(rented: Postgres, custo
     assert rented.psql("TABLE m", "copy") == "1|a\n2|b"
     customer.undo()
     assert "copy" not in rented.names()
+
+
+@pytest.mark.long
+def test_the_grants_of_the_manual_suffice(rented: Postgres, keeper: Any) -> None:
+    rented.psql(
+        'DROP DATABASE admin; DROP DATABASE neighbour; ALTER ROLE "Customer" RENAME TO app;'
+        "REVOKE CONNECT ON DATABASE shop FROM PUBLIC; ALTER TABLE sales.t ENABLE ROW LEVEL SECURITY",
+        "shop",
+    )
+    rented.psql(documented_grants("postgresql", "backup").replace("'change-me'", literal(PASSWORD)))
+    keeper.options["db_user"] = "hasteward"
+    before = rented.content("shop")["shop"]
+    assert keeper.gaps() == {}
+
+    rented.psql(documented_grants("postgresql", "restore"))
+    rented.psql("DELETE FROM sales.t", "shop")
+    keeper.restore()
+    assert rented.content("shop")["shop"] == before
+    keeper.undo()
+    assert rented.psql("SELECT count(*) FROM sales.t", "shop") == "0"
 
 
 def test_a_database_that_can_no_longer_be_read_stays_a_gap_until_its_hint_is_followed(
