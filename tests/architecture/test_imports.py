@@ -23,7 +23,6 @@ UNDOCUMENTED = {
     "kubernetes.config.exec_provider.ExecProvider",
     "kubernetes.config.kube_config.ConfigNode",
     "kubernetes.config.kube_config.KubeConfigLoader",
-    "typer.completion.get_completion_script",
 }
 #: what these two document beyond their top level; they do not mark their internals by an underscore
 DOCUMENTED = {

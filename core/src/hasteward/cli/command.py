@@ -24,16 +24,17 @@ Text = Callable[[Any, "Paint"], Iterable[str]]
 
 #: the exit codes of every command that opens the repository
 STORE_CODES: Mapping[ExitCode, str] = {
-    ExitCode.INVALID: "a value is invalid, or what it names does not exist",
+    ExitCode.INVALID: "a value is invalid, or names something that does not exist",
     ExitCode.DEPENDENCY: "restic is missing, or the repository cannot be reached",
     ExitCode.NO_REPOSITORY: "no repository",
     ExitCode.WRONG_PASSWORD: "wrong password",
-    ExitCode.REFUSED: "refused, nothing was changed (--output json has the code of the reason)",
+    ExitCode.REFUSED: "refused, nothing was changed (--output json shows the error code)",
 }
 #: the exit codes of every command that opens the repository and works on a cluster
 WORK_CODES: Mapping[ExitCode, str] = {
     **STORE_CODES,
-    ExitCode.DEPENDENCY: "restic or a right is missing, or the repository or the API cannot be reached",
+    ExitCode.DEPENDENCY: "restic or a privilege is missing, or the repository or the Kubernetes API cannot"
+    " be reached",
 }
 
 
@@ -45,6 +46,8 @@ class Argument:
     choices: tuple[str, ...] = ()
     required: bool = True
     several: bool = False
+    #: see `Setting.completes`
+    completes: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +92,7 @@ class Command:
     """A command. Keep its module quick to import: ``--help`` and the configuration file need it.
 
     `run` takes the `Inputs` and returns the `Work` to do; it changes nothing itself. (Only core's own
-    commands answer at once.) `details`, `examples` and `exit_codes` are shown in its ``--help``.
+    commands answer at once.) ``--help`` shows `details` and `examples`; ``--help-all`` adds `exit_codes`.
 
     `options` are its own, and `settings` those that it shares with other commands, such as `CLUSTER` and
     `REPOSITORY`. `notes` replaces the help text of an option that means something more specific here. `data`
@@ -131,12 +134,17 @@ class Command:
     #: it takes a cluster's options only to choose among its backups, so the cluster may be gone
     backups_only: bool = False
     options: tuple[OptionSpec, ...] = ()
-    #: the options that ``--help`` explains first, if it has no room for all
+    #: the options that ``--help`` explains, in this order. By default, it explains the command's own options
+    #: and those that select the cluster and the repository.
     essential: tuple[str, ...] = ()
     #: the global flags that it accepts with a warning if it has no use for them; it refuses the others
     ignores: frozenset[str] = frozenset()
     #: its form without a certain flag, as ``diff`` without ``--rows``; each form sets its own `observed`
     plain: PlainForm | None = None
+    #: the hint for an unknown option, if people often mistake this command for another
+    usage_hint: str = ""
+    #: ``--cluster`` only filters its result, so no other setting is inferred from the cluster
+    cluster_is_filter: bool = False
 
     @property
     def about_cluster(self) -> bool:
@@ -196,6 +204,7 @@ def with_mode(first: Command, flag: str, other: Command) -> Command:
         details=f"{first.details} {other.details}",
         settings=(*added, *first.settings),
         examples=(*first.examples[:1], *other.examples),
+        essential=(flag, *first.essential, *other.essential) if first.essential else (),
     )
 
 

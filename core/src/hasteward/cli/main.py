@@ -112,7 +112,7 @@ def _exit_status(error: SystemExit) -> int:
 def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardError:
     """Convert typer's usage error. For an unknown option, name the commands or plugins it may belong to."""
     from hasteward.cli.parsing.corrections import BadUsage
-    from hasteward.cli.parsing.parser import unknown_option
+    from hasteward.cli.parsing.parser import VerbCommand, unknown_option
 
     context = getattr(error, "ctx", None)
     path = getattr(context, "command_path", "hasteward")
@@ -122,7 +122,11 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     if option:
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
     causes = _broken_plugins_note(plugins()) if option else ""
-    return BadUsage(message.rstrip(".") + causes, hint="hasteward engines" if causes else f"{path} --help")
+    hint = "hasteward engines" if causes else f"{path} --help"
+    command = getattr(context, "command", None)
+    if option and isinstance(command, VerbCommand) and command.verb.usage_hint:
+        hint = command.verb.usage_hint
+    return BadUsage(message.rstrip(".") + causes, hint=hint)
 
 
 def _broken_plugins_note(plugins: Plugins) -> str:

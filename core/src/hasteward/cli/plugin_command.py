@@ -34,7 +34,7 @@ def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
         return Work(ContributedRequest(spec.name, function(), inputs.cluster(), repository, output), _text)
 
     settings = (YES, *CLUSTER, *REPOSITORY)
-    return Command(work, spec.details, settings, WORK_CODES, needs_repository=False)
+    return Command(work, spec.details, settings, WORK_CODES, needs_repository=False, examples=spec.examples)
 
 
 def _text(data: ContributedData, paint: Paint) -> Iterable[str]:

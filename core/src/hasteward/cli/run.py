@@ -117,6 +117,21 @@ def _complete_settings(command: TypedCommand) -> None:
     session = command.session
     console = session.console
     console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
+    if not command.asked.verb.cluster_is_filter:
+        _infer_from_cluster(command)
+    # suggested commands repeat the repository's name, not the values of its table
+    console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
+    if "backups_path" in session.settings:
+        session.use(with_repository(with_default_repository(command)))
+        location = session.settings.resolved("backups_path")
+        if location.place in RESTIC_VARIABLES:
+            session.journal.emit(StepDone("repository", f"{location.shown}, from {location.place}"))
+    session.log_settings()
+
+
+def _infer_from_cluster(command: TypedCommand) -> None:
+    """Find the cluster that the command works on, and fill in the settings that follow from it."""
+    session = command.session
     without_table = may_be_in_kubernetes(session) and not has_table(session)
     if without_table:
         assume_namespace(command)
@@ -136,14 +151,6 @@ def _complete_settings(command: TypedCommand) -> None:
         apply_declared_options(command)
     elif may_be_in_kubernetes(session):
         assume_policy_repository(command)  # only now has the table said where the cluster is
-    # suggested commands repeat the repository's name, not the values of its table
-    console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
-    if "backups_path" in session.settings:
-        session.use(with_repository(with_default_repository(command)))
-        location = session.settings.resolved("backups_path")
-        if location.place in RESTIC_VARIABLES:
-            session.journal.emit(StepDone("repository", f"{location.shown}, from {location.place}"))
-    session.log_settings()
 
 
 def _execute(command: TypedCommand) -> Answer:

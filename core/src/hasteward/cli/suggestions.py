@@ -77,6 +77,8 @@ def _inherited_settings(settings: Settings, suggested: Command, words: Sequence[
         names &= {setting.name for setting in (*suggested.settings, *BASIC)}
     if "namespace" not in names:
         names.discard("cluster")  # for such a command it only selects a repository, which is named already
+    if suggested.cluster_is_filter:
+        names.discard("cluster")  # such a command is suggested to show which clusters exist
     if _names_another_repository(settings, words):
         names -= password.SOURCES
     return names | _share_settings(settings, suggested.settings)

@@ -87,7 +87,7 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
 
     Raises InvalidInput if a named file is missing, for invalid TOML, and for unknown keys.
     """
-    file = ConfigFile(Path(named).expanduser()) if named else _find_default_file(environ)
+    file = _locate(named, environ)
     path = file.path
     if path is None:
         return file
@@ -114,6 +114,24 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
     has_secret = any(known[key].secret for key in document)
     exposed = has_secret and path.is_file() and others_may_read(path.stat().st_mode)
     return replace(file, values=values, exposed=exposed, options=options, tables=tables)
+
+
+def section_names(named: str, environ: Mapping[str, str], kind: str) -> list[str]:
+    """Return the NAME of each ``[kind.NAME]`` in the file `named`, or in the default file.
+
+    Unlike `read`, this checks no settings, so it needs no plugins. Raises InvalidInput and OSError.
+    """
+    file = _locate(named, environ)
+    if file.path is None:
+        return []
+    sections = _parse_toml(replace(file, text=_read_text(file.path))).get(kind)
+    return list(sections) if isinstance(sections, dict) else []
+
+
+def _locate(named: str, environ: Mapping[str, str]) -> ConfigFile:
+    if not named:
+        return _find_default_file(environ)
+    return ConfigFile(Path(os.path.expanduser(named)))  # noqa: PTH111  pathlib raises for an unknown ~user
 
 
 def _read_text(path: Path) -> str:

@@ -47,6 +47,10 @@ class Setting:
     plugin: str = ""
     #: the flag, if that is not the name: a name has one meaning in the whole file, a flag only in its command
     spelled: str = ""
+    #: see `OptionSpec.essential_for`
+    essential_for: tuple[str, ...] = ()
+    #: the kind of config section whose names Tab completes: "clusters", "repositories" or "jobs"
+    completes: str = ""
 
     @property
     def is_command(self) -> bool:
@@ -130,6 +134,7 @@ def setting_of(spec: OptionSpec, *, engine: str = "", plugin: str = "") -> Setti
         verbs=spec.verbs,
         has_flag=spec.has_flag,
         plugin=plugin,
+        essential_for=spec.essential_for,
         # a run can switch off what a cluster's table has switched on
         negated=bool(engine) and spec.kind is Kind.BOOLEAN and spec.in_file,
     )

@@ -59,6 +59,8 @@ class OptionSpec:
     verbs: tuple[str, ...] = ()
     has_flag: bool = True
     in_environment: bool = True
+    #: the commands whose ``--help`` explains the option; the others explain it only in ``--help-all``
+    essential_for: tuple[str, ...] = ()
 
     @property
     def env(self) -> str:

@@ -55,6 +55,8 @@ class CommandSpec:
     #: whether this observed command deletes something for good. It is then refused while an installed plugin
     #: cannot be loaded, because that plugin might have vetoed it.
     deletes: bool = False
+    #: with `context`: complete command lines for its ``--help``
+    examples: tuple[str, ...] = ()
 
 
 class PluginSpec:

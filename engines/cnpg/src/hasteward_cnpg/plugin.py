@@ -157,7 +157,7 @@ class CnpgEngine(EngineSpec):
         return (
             OptionSpec(
                 "native_method",
-                "With --method native: how the operator backs up, where the Cluster declares several ways.",
+                "With --method native: the backup method to use, if the Cluster configures several.",
                 Kind.CHOICE,
                 choices=("plugin", "barmanObjectStore", "volumeSnapshot"),
                 verbs=("backup",),

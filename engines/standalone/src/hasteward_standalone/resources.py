@@ -143,9 +143,15 @@ DEFAULT_USERS = {
 }
 
 OPTIONS = (
-    OptionSpec("db_type", "What runs there.", Kind.CHOICE, choices=tuple(DbType)),
     OptionSpec(
-        "pod", "Name or app label of the pod, if it is not the name of the backups (-c).", metavar="NAME"
+        "db_type",
+        "Type of database, or `files`.",
+        Kind.CHOICE,
+        choices=tuple(DbType),
+        essential_for=("backup",),
+    ),
+    OptionSpec(
+        "pod", "Name or app label of the pod, if it differs from the cluster name (-c).", metavar="NAME"
     ),
     OptionSpec(
         "selector",
@@ -163,76 +169,85 @@ OPTIONS = (
     OptionSpec("secret_file", "File on this machine that holds the database password.", metavar="FILE"),
     OptionSpec(
         "container_login",
-        "Log in by the container's own variables, such as POSTGRES_USER or MARIADB_ROOT_PASSWORD.",
+        "Log in with the container's environment variables, such as POSTGRES_USER or MARIADB_ROOT_PASSWORD.",
         Kind.BOOLEAN,
         default=False,
     ),
     OptionSpec("db_user", "Database user; postgres or root if not given.", metavar="NAME"),
     OptionSpec(
         "auth_database",
-        "Database to log in to: for mongo that of --db-user (admin), for postgres any (postgres).",
+        "Database to log in to. Default: admin for mongo, postgres for postgres.",
         metavar="NAME",
     ),
     OptionSpec(
         "db_host",
-        "Host or socket of the database; the client programs are this machine's, or those of --via or --pod."
-        " For postgres also the members, of which the primary is used: HOST[:PORT],HOST[:PORT]."
-        " For mongo also the members: [SET/]HOST:PORT,HOST:PORT.",
+        "Host or socket of the database. The client programs run on this machine, unless you give --via or"
+        " --pod. For postgres, you can list members as HOST[:PORT],HOST[:PORT], and the primary is used. For"
+        " mongo, list them as [SET/]HOST:PORT,HOST:PORT.",
         metavar="HOST",
     ),
     OptionSpec("db_port", "Port of the database.", Kind.INTEGER, metavar="PORT"),
     OptionSpec(
         "primary_only",
-        "For postgres with a timer on every member: on a standby, jobs are skipped and a backup is refused.",
+        "For postgres: skip jobs and refuse backups on a standby. Use this if every member has a timer.",
         Kind.BOOLEAN,
         default=False,
     ),
     OptionSpec(
         "binlog_lock",
-        "For a busy MySQL: let writes wait for at most 2 seconds, if a backup cannot otherwise find the"
-        " position in the binary log that point-in-time recovery needs.",
+        "For a busy MySQL server: block writes for up to 2 seconds, if the backup cannot otherwise get the"
+        " binlog position for point-in-time recovery.",
         Kind.BOOLEAN,
         default=False,
     ),
     OptionSpec(
         "db_tls",
-        "TLS to --db-host: require encrypts, verify also checks the certificate.",
+        "TLS mode for --db-host: `require` encrypts, and `verify` also checks the certificate.",
         Kind.CHOICE,
         choices=("disable", "require", "verify"),
     ),
     OptionSpec(
         "db_ca",
-        "CA of the server's certificate, a file where the client programs run; implies --db-tls verify.",
+        "CA certificate file, on the host where the client programs run. Implies --db-tls verify.",
         metavar="FILE",
     ),
-    OptionSpec("db_cert", "Client certificate, a file where the client programs run.", metavar="FILE"),
+    OptionSpec(
+        "db_cert", "Client certificate file, on the host where the client programs run.", metavar="FILE"
+    ),
     OptionSpec("db_key", "Key of the client certificate, if it is not in the same file.", metavar="FILE"),
-    OptionSpec("path", "Directory to save, for files; may be given several times.", Kind.LIST, metavar="DIR"),
+    OptionSpec(
+        "path",
+        "Directory to back up with --db-type files; may be repeated.",
+        Kind.LIST,
+        metavar="DIR",
+        essential_for=("backup",),
+    ),
     OptionSpec(
         "exclude_path",
-        "Leave out the files that match, such as cache or '*.log'; a restore leaves them where they are."
-        " May be given several times.",
+        "Leave out the files that match, such as cache or '*.log'; a restore leaves them where they are. May"
+        " be repeated.",
         Kind.LIST,
         metavar="PATTERN",
     ),
     OptionSpec(
         "may_be_empty",
-        "A --path that is saved even if its files have gone, such as an inbox; may be given several times.",
+        "Back up this --path even if it has become empty, as an inbox may; may be repeated.",
         Kind.LIST,
         metavar="DIR",
     ),
     OptionSpec(
         "include_path",
-        "Restore only the files that match; may be given several times.",
+        "Restore only the files that match; may be repeated.",
         Kind.LIST,
         metavar="PATTERN",
         in_file=False,
         in_environment=False,
         verbs=("restore", "undo", "get kept", "discard"),
+        essential_for=("restore",),
     ),
     OptionSpec(
         "ownership_by_name",
-        "Give restored files to the users and groups of the same names, instead of the same numeric ids.",
+        "Restore file ownership by user and group name, instead of by numeric id.",
         Kind.BOOLEAN,
         default=False,
         in_file=False,
@@ -241,10 +256,11 @@ OPTIONS = (
     ),
     OptionSpec(
         "into",
-        "Restore into this directory instead.",
+        "Restore files into this directory instead of their original location.",
         metavar="DIR",
         in_file=False,
         in_environment=False,
         verbs=("restore", "undo", "get kept", "discard"),
+        essential_for=("restore",),
     ),
 )

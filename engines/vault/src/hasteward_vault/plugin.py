@@ -88,15 +88,16 @@ class VaultEngine(EngineSpec):
         return (
             OptionSpec(
                 name="token_from",
-                help="where the token is: secret:NAME[/KEY], file:PATH, pod:PATH or kubernetes:ROLE[@MOUNT]",
+                help="Source of the Vault token: secret:NAME[/KEY], file:PATH, pod:PATH or"
+                " kubernetes:ROLE[@MOUNT].",
                 default="secret:hasteward-vault/token",
                 metavar="SOURCE",
                 form=r"(secret|file|pod|kubernetes):.+",
             ),
             OptionSpec(
                 name="unseal_keys",
-                help="file with the unseal keys of the snapshot's time, one a line; without them it is"
-                " only seen to load",
+                help="File with the unseal keys that were valid when the snapshot was taken, one per line."
+                " Without the keys, `verify` only tests that the snapshot loads.",
                 metavar="FILE",
                 verbs=("verify",),
             ),

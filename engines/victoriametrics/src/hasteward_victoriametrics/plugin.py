@@ -53,9 +53,10 @@ class VictoriaMetricsEngine(EngineSpec):
                 "Restore a backup of VictoriaMetrics into an empty directory.",
                 "hasteward_victoriametrics.restore:restore",
                 context=True,
-                details="vmrestore deletes what a backup lacks, so a directory with data is refused. The same"
-                " command continues an interrupted restore.",
+                details="The directory must be empty, because vmrestore deletes files that are not in the"
+                " backup. To resume an interrupted restore, run the same command again.",
                 observed=True,
+                examples=("hasteward vmrestore -c metrics --vm-into /var/lib/metrics-restored",),
             ),
         )
 

@@ -20,6 +20,7 @@ OPTIONS = (
         "Where vmbackup stores backups: fs:///DIR, s3://BUCKET/DIR, gs://... or azblob://...",
         metavar="URL",
         form=r"(fs:///|(s3|gs|azblob)://[^/@]+(/|$)).*",
+        essential_for=("vmrestore",),
     ),
     OptionSpec(
         "vm_data_path",
@@ -37,11 +38,15 @@ OPTIONS = (
     ),
     OptionSpec(
         "vm_flag",
-        "A flag for vmbackup and vmrestore, such as -credsFilePath=FILE; may be given several times.",
+        "A flag for vmbackup and vmrestore, such as -credsFilePath=FILE; may be repeated.",
         Kind.LIST,
         metavar="-NAME=VALUE",
     ),
-    OptionSpec("pod", "Name of the pod, its StatefulSet or its Deployment, if it is not -c.", metavar="NAME"),
+    OptionSpec(
+        "pod",
+        "Name of the pod, its StatefulSet or its Deployment, if it differs from the cluster name (-c).",
+        metavar="NAME",
+    ),
     OptionSpec("container", "Container in the pod, if it has several.", metavar="NAME"),
     OptionSpec(
         "vm_backup",

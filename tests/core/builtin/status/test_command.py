@@ -62,6 +62,20 @@ def test_every_cluster_has_a_line(cli: Any) -> None:
     ]
 
 
+def test_only_the_flag_narrows_the_status_to_one_cluster(cli: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    cli.toy.clusters = clusters("db/away", "db/box")
+    troubled(cli, away=RunFailed("nobody answers"))
+    monkeypatch.setenv("HASTEWARD_CLUSTER", "box")
+
+    narrowed = cli("get", "status", "-c", "box", "-o", "json")
+    unknown = cli("get", "status", "-c", "bx")
+
+    assert (narrowed.code, [row["cluster"]["name"] for row in narrowed.data["clusters"]]) == (0, ["box"])
+    assert cli("get", "status").code == 5
+    assert unknown.code == 3
+    assert unknown.err == "error: no cluster 'bx' was found\n  next: hasteward get status\n"
+
+
 def test_an_unhealthy_and_an_unreadable_cluster_do_not_stop_the_others(cli: Any) -> None:
     cli.toy.clusters = clusters("db/away", "db/box")
     troubled(cli, away=RunFailed("nobody answers"))

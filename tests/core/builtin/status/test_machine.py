@@ -88,6 +88,24 @@ def test_a_backup_is_late_an_hour_after_its_time(server: Server) -> None:
     assert server.status() == (0, [])
 
 
+@pytest.mark.parametrize("mode", [(), ("--fleet",)])
+def test_a_config_section_selects_one_cluster(server: Server, mode: tuple[str, ...]) -> None:
+    renamed = FILE.replace("[clusters.box]", '[clusters.shop]\ncluster = "box"')
+    server.file.write_text(f'{renamed}[clusters.box]\nengine = "toy"\nnamespace = "web"\n')
+    server.time.sleep(2 * DAY)
+
+    def namespaces(*flags: str) -> set[str]:
+        data = server("get", "status", "-o", "json", *mode, *flags).data
+        return {row["cluster"]["namespace"] for row in (data["fleet"] or data)["clusters"]}
+
+    assert namespaces("-c", "shop") == namespaces("-c", "box", "-n", "db") == {"db"}
+    assert namespaces("-c", "box") == {"web"}
+    assert "backup.late" in server.status(*mode, "-c", "shop")[1]
+    assert server("get", "status", *mode, "-c", "nosuch").code == 3
+    server.file.write_text(f'engine = "toy"\nnamespace = "db"\ncluster = "box"\n{server.file.read_text()}')
+    assert namespaces() == {"db", "web"}
+
+
 def test_the_schedule_of_the_file_counts_and_not_the_recorded_one(server: Server) -> None:
     server.file.write_text(FILE.replace("0 3 * * *", "0 3 1 * *"))
     server.time.sleep(9 * DAY)

@@ -45,6 +45,12 @@ def test_a_command_that_changes_something_suggests_the_correct_line(cli: Any) ->
     ("argv", "words"),
     [
         (("triage", "-A"), "stats, serve, not of triage"),
+        (("backup", "--repo=/x"), "Did you mean --backups-path?"),
+        (("-r", "/x", "check"), "Did you mean --backups-path?"),
+        (("get", "backups", "--repository", "/x"), "Did you mean --backups-path?"),
+        (("undo", "--repo", "/x"), "takes no repository"),
+        (("recover", "--at", "14:05"), "restore --at TIME"),
+        (("recover", "-c", "box", "--at", "14:05"), "restore --at TIME"),
         (("status",), "Did you mean 'get status'?"),
         (("get", "snapshots"), "Did you mean 'get backups'?"),
         (("triage", "one", "two"), "'one two'"),
@@ -56,6 +62,13 @@ def test_command_names_of_other_tools_get_a_suggestion(argv: tuple[str, ...], wo
 
     assert done.code == 2
     assert words in done.err
+
+
+def test_an_unknown_engine_is_reported_before_missing_settings(cli: Any) -> None:
+    done = cli("backup", "-e", "nosuch", "-c", "box")
+
+    assert done.code == 3
+    assert "engine 'nosuch' is not known" in done.err
 
 
 def test_all_missing_settings_are_reported_at_once(cli: Any, monkeypatch: pytest.MonkeyPatch) -> None:

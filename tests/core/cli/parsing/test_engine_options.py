@@ -181,7 +181,7 @@ def test_an_option_may_be_named_like_a_keyword_of_python(cli: Any) -> None:
     engine = Optional("one", (OptionSpec("class", "Which."),))
     cli.entries = [Entry("one", engine)]
     assert (cli(*ONE, "--class", "fast").code, engine.given) == (0, [{"class": "fast"}])
-    assert "--class VALUE" in cli(*ONE, "--help").out
+    assert "--class VALUE" in cli(*ONE, "--help-all").out
 
 
 def test_an_option_of_another_engine_is_refused_by_name(cli: Any, one: Optional) -> None:

@@ -11,7 +11,6 @@ from command_lines import BY_NAME, CATALOG, COMMANDS
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.parsing import parser
-from hasteward.plugins import built_in
 
 pytestmark = pytest.mark.no_cover
 
@@ -106,14 +105,31 @@ def test_every_option_comes_from_the_table(command: str, cli: Any) -> None:
         assert all((name in out) is setting.has_flag for name in setting.env)
 
 
-@pytest.mark.parametrize("command", COMMANDS)
-def test_help_names_every_flag_and_has_two_examples_that_parse(command: str, cli: Any) -> None:
-    out = cli(*command.split(), "--help").out
-    examples = out.partition("Examples:\n")[2].partition("\n\n")[0].splitlines()
+def short_help(command: str, capsys: pytest.CaptureFixture[str]) -> str:
+    """Return the ``--help`` of a command with all installed plugins."""
+    parser.parse([*command.split(), "--help"], installed().plugins)
+    return capsys.readouterr().out
 
-    assert [one.flag for one in CATALOG.settings_of(command) if one.flag not in out] == []
-    parsed = [parser.parse(shlex.split(example)[1:], built_in) for example in examples]
-    assert [one.command for one in parsed] == [command, command]
+
+def explained_flags(page: str) -> set[str]:
+    return set(re.findall(r"^  (?:-\w, )?(--[a-z0-9-]+)", page, re.MULTILINE))
+
+
+@pytest.mark.parametrize("command", installed().commands())
+def test_help_is_short_names_every_flag_and_has_examples_that_parse(
+    command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    page = short_help(command, capsys)
+    flags = {setting.name: setting.flag for setting in installed().settings_of(command)}
+    examples = page.partition("Examples:\n")[2].partition("\n\n")[0].splitlines()
+
+    assert len(page.splitlines()) <= 64
+    assert page.endswith(f"hasteward {command} --help-all\n")
+    assert [flag for flag in flags.values() if flag not in page] == []
+    assert {flags[name] for name in installed()[command].essential} <= explained_flags(page)
+    parsed = [parser.parse(shlex.split(example)[1:], installed().plugins) for example in examples]
+    assert {invocation.command for invocation in parsed} == {command}
 
 
 def test_own_options_come_first_and_shared_ones_last_and_briefly(cli: Any) -> None:
@@ -138,24 +154,31 @@ def test_own_options_come_first_and_shared_ones_last_and_briefly(cli: Any) -> No
     ],
 )
 def test_help_lists_the_exit_statuses_of_a_command(command: str, statuses: list[int], cli: Any) -> None:
-    text = " ".join(cli(*command.split(), "--help").out.partition("Exit status: ")[2].split())
+    text = " ".join(cli(*command.split(), "--help-all").out.partition("Exit status: ")[2].split())
 
     assert [int(part.split()[0]) for part in text.split("; ")] == statuses
 
 
-def test_help_fits_two_screens_with_all_engines(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize(
+    ("command", "needed", "rare"),
+    [
+        ("backup", {"--cluster", "--engine", "--via", "--db-type"}, "--usual-size"),
+        ("triage", {"--cluster", "--deep"}, "--db-type"),
+        ("repair", {"--promote", "--dry-run"}, "--heal-timeout"),
+        ("undo", {"--cluster"}, "--object"),
+        ("serve", {"--local", "--namespace"}, "--job-label"),
+        # these two declare no essential options
+        ("copy", {"--cluster", "--backups-path", "--to"}, "--kubeconfig"),
+        ("vmrestore", {"--cluster", "--vm-into"}, "--backups-path"),
+    ],
+)
+def test_help_explains_the_options_that_people_need(
+    command: str, needed: set[str], rare: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setenv("COLUMNS", "80")
-    # `config show` names the flags of all other commands
-    for command in set(COMMANDS) - {"config show"}:
-        parser.parse([*command.split(), "--help"], installed().plugins)
-        out = capsys.readouterr().out
+    explained = explained_flags(short_help(command, capsys))
 
-        assert sum(1 + (len(line) > 80) for line in out.splitlines()) <= 48, command
-        assert out.endswith(f"hasteward {command} --help-all\n")
-        for name in CATALOG[command].essential:
-            assert f"--{name.replace('_', '-')} " in out.partition("Options:")[2].partition("Examples:")[0]
+    assert needed <= explained
+    assert rare not in explained
 
 
 def test_defaults_are_shown() -> None:

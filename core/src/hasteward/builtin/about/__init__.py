@@ -17,19 +17,19 @@ def commands() -> tuple[CommandSpec, ...]:
         ),
         CommandSpec(
             "get file",
-            "Print a file that comes with hasteward, such as a policy.",
+            "Print a bundled file, such as an S3 bucket policy.",
             f"{__name__}.file:COMMAND",
             section="This installation",
         ),
         CommandSpec(
             "schema",
-            "Print the JSON Schema of a command's answer.",
+            "Print the JSON Schema of a command's result.",
             f"{__name__}.schema:COMMAND",
             section="This installation",
         ),
         CommandSpec(
             "completion",
-            "Print the completion script of a shell.",
+            "Print the tab completion script for a shell.",
             f"{__name__}.completion:COMMAND",
             section="This installation",
         ),

@@ -43,11 +43,12 @@ def _password_source(inputs: Inputs) -> str:
 
 COMMAND = Command(
     _answer,
-    "Accepts every flag of every command, to show the value that it would set. Secrets are not shown.",
+    "Accepts the flags of all commands, so that you can see their effect. Secrets are not shown.",
     exit_codes={ExitCode.INVALID: "a value or the file is invalid"},
     data="hasteward.builtin.about.text:ConfigData",
     every_setting=True,
     needs_cluster=False,
     needs_repository=False,
     examples=("hasteward config show", "hasteward config show -c wiki"),
+    essential=("config", "cluster", "backups_path"),
 )

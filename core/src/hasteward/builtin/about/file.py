@@ -50,7 +50,8 @@ def _answer(inputs: Inputs) -> Answer:
 
 COMMAND = Command(
     _answer,
-    "Without a name, lists them. The units of systemd and the line for cron are written by `timer install`.",
+    "Without NAME, lists the bundled files. For systemd units or a cron entry, use `hasteward timer"
+    " install`.",
     arguments=(Argument("name", required=False),),
     exit_codes={ExitCode.INVALID: "there is no such file"},
     examples=("hasteward get file", "hasteward get file deploy/s3/backup-policy.json"),

@@ -22,7 +22,7 @@ def _answer(_inputs: Inputs) -> Answer:
 
 COMMAND = Command(
     _answer,
-    "`hasteward doctor` also checks the environment.",
+    "To check the installation too, run `hasteward doctor`.",
     data="hasteward.builtin.about.text:VersionData",
     examples=("hasteward version", "hasteward version --output json"),
 )

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "accept",
-            "Accept the open gaps of a cluster's backups.",
+            "Confirm that data is missing from the backups on purpose.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Backup and restore",

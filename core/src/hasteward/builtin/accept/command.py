@@ -63,10 +63,10 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "For a gap that is meant to be: it needs no attention any more, backups no longer end with 5 because of"
-    " it, and a prune may remove the last backup without it. After a collapse, the new size is the usual one."
-    " Only the gaps in the plan are accepted; one that ends and comes back is open again. Without"
-    " --backups-path, this covers all configured repositories.",
+    "A gap is data that a backup lacks, such as a dropped database. After you accept a gap, backups no"
+    " longer exit with status 5 because of it, and `prune` may delete the last backup that has the data. If"
+    " the backup has shrunk, its new size counts as normal. A gap that closes and returns must be accepted"
+    " again. Without --backups-path, the command covers all configured repositories.",
     settings=(NAME, NAMESPACE, ENGINE, GAP, DRY_RUN, YES, CONFIRM, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
@@ -77,7 +77,7 @@ COMMAND = Command(
         **SELECTING,
         "cluster": "The cluster whose gaps are accepted. Required if there are several.",
         "yes": "Accept the gaps without asking.",
-        "confirm": "Accept only if the gaps are those of the dry run that printed this token.",
+        "confirm": "Accept only if the gaps have not changed since the dry run that printed this token.",
     },
     data="hasteward.builtin.accept.request:AcceptData",
     examples=("hasteward accept -c shop --dry-run", "hasteward accept -c shop --gap 5d41402a --yes"),

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 METHOD = Setting(
     "method",
     Kind.CHOICE,
-    "`dump`: save a dump to the repository; `native`: let the database's operator or own program make a"
-    " backup in its own storage.",
+    "`dump` saves a dump to the repository. `native` uses the backup tool and storage of the database or its"
+    " operator.",
     short="-m",
     env=("HASTEWARD_BACKUP_METHOD",),
     default="dump",
@@ -34,43 +34,43 @@ METHOD = Setting(
 SCHEDULE = per_run(
     "schedule",
     Kind.TEXT,
-    "When this backup is repeated, as five fields of cron. It is only recorded, so that `get status --fleet`"
-    " can tell when one is late. Jobs and policies give their own.",
+    "Record this cron schedule with the backup, so that `get status --fleet` can report an overdue backup."
+    " It schedules nothing. Jobs and policies set it automatically.",
     metavar="CRON",
 )
 SCHEDULE_NAME = per_run(
     "schedule_name",
     Kind.TEXT,
-    "Name of that schedule, by default its text. If it goes on with another selection, the earlier selection"
-    " is not expected any more.",
+    "Name of the --schedule. If a schedule keeps its name but backs up other data, backups of the earlier"
+    " data are no longer expected. Default: the cron expression.",
     metavar="NAME",
 )
 USUAL_SIZE = per_run(
     "usual_size",
     Kind.INTEGER,
-    "Size of the earlier backups. If the new one has at least half of it, the snapshots are not listed, and"
-    " so there is no warning of known damage. The operator gives it to its Jobs.",
+    "Set by the operator: the size of earlier backups. If the new backup is at least half as large,"
+    " hasteward does not list the snapshots, and so cannot warn of known damage.",
     metavar="BYTES",
 )
 BASELINE = per_run(
     "baseline",
     Kind.TEXT,
-    "With --usual-size: the `baseline` in the result of the last backup. The snapshots are also listed if"
-    " that one had a gap, other databases or other sizes. The operator gives it to its Jobs.",
+    "Set by the operator with --usual-size: the `baseline` from the result of the last backup. If that"
+    " backup had a gap, other databases or other sizes, hasteward does list the snapshots.",
     metavar="TEXT",
 )
 ACCEPTED = per_run(
     "accepted",
     Kind.LIST,
-    "Accept the gap of the last backup that has this id, as `hasteward accept` does. Other ids are ignored."
-    " The operator gives those of the cluster's annotation to its Jobs.",
+    "Set by the operator from the cluster's annotation: the id of a gap to accept, as with `hasteward"
+    " accept`. An id that matches no gap of the last backup is ignored.",
     metavar="ID",
 )
 SAVE_CONFIG = lasting(
     "save_config",
     Kind.CHOICE,
-    "Save the configuration with each backup, without its secrets. `with-hooks` adds what may hold some:"
-    " hooks, commands that print passwords, and the addresses of messages and pings.",
+    "Save the configuration with each backup, without secrets. `with-hooks` also saves settings that may"
+    " contain secrets: hooks, password commands, and notification and ping URLs.",
     default="yes",
     choices=("yes", "with-hooks", "no"),
     has_flag=False,
@@ -185,9 +185,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
-    " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
-    " --method native the database's operator makes and stores the backup, and no repository is needed.",
+    "The snapshot is saved only if it is proven: the data that arrived matches the checksums computed next"
+    " to the database. For a cluster in the configuration file, -c is the only option you need.",
     settings=(
         METHOD,
         SCHEDULE,
@@ -204,21 +203,30 @@ COMMAND = Command(
     ),
     exit_codes={
         **WORK_CODES,
-        ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups, without data that they"
-        " had, or with an incomplete database",
+        ExitCode.PARTIAL: "saved and proven, but the backup has shrunk a lot, lacks data that earlier"
+        " backups had, or contains an incomplete database",
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
         ExitCode.UNPROVEN: "not proven, nothing saved",
     },
     notes={
-        "instance": "Back up only this member, as a snapshot of type `diverged`: a dump, or its files if its"
-        " server is not running.",
+        "instance": "Back up only member N, as a snapshot of type `diverged`. If its server is not running,"
+        " its files are saved instead of a dump.",
         "heal_timeout": "With --method native: seconds to wait until the operator starts the backup.",
-        "force": "Accepted; a backup has nothing to override.",
+        "force": "Accepted, but has no effect on a backup.",
     },
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.backup.request:BackupData",
     examples=("hasteward backup -c shop -n db --backups-path /backups", "hasteward backup -c wiki --dry-run"),
     job=True,
-    essential=("dry_run", "database", "db_type", "path", "method"),
     ignores=GLOBAL_FLAGS,
+    essential=(
+        "cluster",
+        "namespace",
+        "engine",
+        "via",
+        "backups_path",
+        "restic_password_file",
+        "database",
+        "dry_run",
+    ),
 )

@@ -67,9 +67,9 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Newest first. A snapshot is proven if it has a manifest with the checksums of its data. Snapshots of"
-    " other tools are listed too, and can be exported. If no repository is set, the only BackupRepository"
-    " of the Kubernetes cluster is listed.",
+    "The newest snapshot comes first. A snapshot is proven if its data was checksummed from the database to"
+    " the repository. Snapshots of other tools are listed too, and can be exported. If you give no"
+    " repository and Kubernetes has exactly one BackupRepository, that repository is used.",
     settings=(TYPE, ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, *REPOSITORY),
     exit_codes=STORE_CODES,
     notes=SELECTING,

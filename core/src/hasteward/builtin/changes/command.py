@@ -18,13 +18,11 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
 
-_SINCE = per_run(
-    "since", Kind.TEXT, "List what came after this time.", default="24 hours ago", metavar="TIME"
-)
+_SINCE = per_run("since", Kind.TEXT, "List changes after this time.", default="24 hours ago", metavar="TIME")
 _MIN_ROWS = per_run(
     "min_rows",
     Kind.INTEGER,
-    "List updates and deletions of at least so many rows.",
+    "List updates and deletions of at least this many rows.",
     default=1000,
     metavar="N",
 )
@@ -56,12 +54,17 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Reads the database's logs, and lists the transactions that dropped or truncated something, or changed"
-    " very many rows. It shows no content of a row. `hasteward restore --before ID` stops just before one.",
+    "Reads the WAL or binlog, and lists the transactions that dropped or truncated something or changed many"
+    " rows. Row contents are never shown. To restore the state just before a transaction, run `hasteward"
+    " restore --before ID`.",
     settings=(_SINCE, _MIN_ROWS, *SERVER_SETTINGS, *REPOSITORY),
-    exit_codes={**GET_KEPT.exit_codes, ExitCode.REFUSED: "the logs are switched off, or cannot be read"},
+    exit_codes={
+        **GET_KEPT.exit_codes,
+        ExitCode.REFUSED: "the WAL or binlog is not available or cannot be read",
+    },
     needs_repository=False,
-    notes={"backups_path": "Not opened; the restore that is suggested repeats it."},
+    notes={"backups_path": "Repository to name in the suggested restore command. It is not opened."},
     data="hasteward.builtin.changes.request:ChangesData",
     examples=("hasteward get changes -c wiki", "hasteward get changes -c wiki --since 14:00 --min-rows 50"),
+    essential=("cluster", "namespace", "since", "min_rows"),
 )

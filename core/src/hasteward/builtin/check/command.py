@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 WITHIN = lasting(
     "read_data_within",
     Kind.INTEGER,
-    "Days in which daily checks read all data once; 0 reads no data.",
+    "Spread the reading of all data over this many days. With 0, no data is read.",
     default=30,
     metavar="DAYS",
 )
@@ -33,10 +33,10 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Takes no lock. The data is divided into one part per day. A check reads the parts of all days since the"
-    " last check without findings. That check is recorded in the repository, so it may have run on another"
-    " machine. Damage is recorded too: every later check reads those files again, and until they are sound,"
-    " `latest` and prune do not count on the backups that need them.",
+    "Each check reads a share of the data: one part for each day since the last clean check. Results are"
+    " recorded in the repository, so checks may run on different machines. Every check reads damaged files"
+    " again. Until the damage is fixed, `latest` and `prune` do not rely on the affected backups. The"
+    " repository is not locked.",
     settings=(WITHIN, READ_DATA, *REPOSITORY),
     exit_codes={
         **STORE_CODES,

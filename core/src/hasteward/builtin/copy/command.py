@@ -20,13 +20,14 @@ if TYPE_CHECKING:
 TO = Setting(
     "to",
     Kind.LIST,
-    "Repository to copy to: a NAME of the configuration file, kubernetes:NAME, or a path or URL with the same"
-    " password. May be given several times.",
+    "Repository to copy to: a configured name, kubernetes:NAME, or a path or URL with the same password. May"
+    " be repeated.",
     metavar="REPOSITORY",
     default=(),
+    completes="repositories",
 )
 WITHIN = Setting(
-    "within", Kind.TEXT, "Only backups of this last period, for example 14d or 1y5m7d2h.", metavar="TIME"
+    "within", Kind.TEXT, "Copy only backups newer than this, for example 14d or 1y5m7d2h.", metavar="TIME"
 )
 
 
@@ -81,10 +82,10 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Backups are copied with their tags, manifests and verdicts, so a copy is as proven and verified as the"
-    " original. Existing copies are skipped, so the next run completes one that was killed. Create the other"
-    " repository with `hasteward init --from`, so that copies and backups in it share their data."
-    " Recovered snapshots are copied only with `-t recovered`.",
+    "A copy keeps the tags, checksums and restore test results of the original. Backups that are already"
+    " copied are skipped, so you can rerun an interrupted copy. Create the target with `hasteward init"
+    " --from`, so that copies and direct backups are deduplicated there. Snapshots of type `recovered` are"
+    " copied only with `-t recovered`.",
     settings=(TO, WITHIN, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
@@ -93,7 +94,7 @@ COMMAND = Command(
     },
     notes={
         **SELECTING,
-        "backups_path": "Restic repository to copy from: a path or a URL.",
+        "backups_path": "Repository to copy from: a path, a URL or a configured name.",
     },
     data="hasteward.builtin.copy.request:CopyData",
     examples=(

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "diff",
-            "Compare two backups; with --rows, find and get back lost rows.",
+            "Compare two backups, or find and recover lost rows (--rows).",
             f"{__name__}.command:COMMAND",
             section="Look around",
         ),

@@ -27,21 +27,22 @@ ROWS = per_run("rows", Kind.BOOLEAN, "Count the missing, changed and new rows of
 TABLES = per_run(
     "tables",
     Kind.LIST,
-    "Only this table and its children; may be repeated.",
+    "Compare only this table and its child tables; may be repeated.",
     metavar="NAME",
     spelled="--table",
 )
 CHANGED = per_run(
     "changed",
     Kind.LIST,
-    "Also put back the old values of this column. Later writes to it are lost. May be repeated.",
+    "Also write SQL that resets this column to its old values. That SQL overwrites later changes. May be"
+    " repeated.",
     metavar="TABLE.COLUMN",
 )
 TRUST_KEY = per_run(
     "trust_key",
     Kind.LIST,
-    "Take equal keys of this table for the same row. The children of its changed rows are then no conflicts."
-    " May be repeated.",
+    "Assume that rows of this table with the same key are the same row, so that child rows of a changed row"
+    " are not conflicts. May be repeated.",
     metavar="TABLE",
 )
 #: This flag exists because the messages about choosing a snapshot, shared with ``restore``, name it.
@@ -105,9 +106,8 @@ def _work(inputs: Inputs) -> Work:
 
 _MANIFESTS = Command(
     _manifests_work,
-    "Takes the ids of two snapshots. A single one is compared with the backup before it. Without ids, it"
-    " compares the last two backups of the cluster. Reads only manifests, and of directories that were"
-    " saved file by file, the lists of files.",
+    "Give two snapshot ids, or one id to compare with the previous backup. Without ids, the cluster's last"
+    " two backups are compared. Only manifests and file lists are read.",
     settings=(ENGINE, NAME, NAMESPACE, *REPOSITORY),
     arguments=(Argument("snapshot", required=False, several=True),),
     exit_codes={**STORE_CODES, ExitCode.INVALID: "a value is invalid, or fewer than two backups match"},
@@ -130,20 +130,23 @@ COMMAND = Command(
         ExitCode.UNPROVEN: "the stored data does not match its checksums",
     },
     notes={
-        "database": "The database to compare. Default: each one that has tables.",
-        "file": "Write SQL that inserts the missing rows. `-` is standard output.",
-        "at": "Compare a past moment, such as 14:31. It is recovered from the database's logs.",
-        "before_change": "Compare the moment just before this transaction of `hasteward get changes`.",
-        "instance": "Compare the diverged snapshot of this member. Only the flag counts.",
-        "force": "Replace the file, and override a recovery's checks that allow it. Only the flag counts.",
-        "programs": "With --at or --before: the directory of the scratch server's programs, where it runs.",
+        "database": "Database to compare. Default: every database that has tables.",
+        "file": "Write SQL that inserts the missing rows to this file. `-` is standard output.",
+        "at": "Compare the data as of this time, such as 14:31. It is recovered from the WAL or binlog.",
+        "before_change": "Compare the data as it was just before this transaction. `hasteward get changes`"
+        " lists the ids.",
+        "instance": "Compare the `diverged` snapshot of member N. The environment variable is ignored.",
+        "force": "Overwrite the output file, and override the recovery checks that allow it. The environment"
+        " variable is ignored.",
+        "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
+        " server.",
     },
     data="hasteward.builtin.diff.row_results:AnyDiffData",
     examples=(
         "hasteward diff 4f2a9c1e 91be07d3 --backups-path /backups",
         "hasteward diff --rows -c shop --database shop -o back.sql",
     ),
-    essential=("rows", "database", "file", "changed", "trust_key", "at", "instance"),
     observed=True,
     plain=PlainForm(_MANIFESTS, unless=ROWS),
+    essential=("cluster", "namespace", "backups_path", "rows", "database", "tables", "file", "changed", "at"),
 )

@@ -135,9 +135,9 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Checks this machine, the repository, the API server and the engines, and whether the clusters of the"
-    " configuration file on plain servers are ready for a backup and a restore. With --namespace, it also"
-    " checks your rights and the clusters there. Changes nothing.",
+    "Checks this machine, the repository, the Kubernetes API and the engines. For configured clusters"
+    " outside Kubernetes, it checks that they are ready for backup and restore. With --namespace, it also"
+    " checks your privileges and the clusters in that namespace. It changes nothing.",
     settings=(ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
     exit_codes={ExitCode.DEPENDENCY: "something is missing"},
     needs_repository=False,

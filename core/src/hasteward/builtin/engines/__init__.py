@@ -17,7 +17,7 @@ def commands() -> tuple[CommandSpec, ...]:
         ),
         CommandSpec(
             "plugins",
-            "List all plugins, our own too, with their hooks.",
+            "List the built-in and installed plugins, with their hooks.",
             f"{__name__}.plugins:COMMAND",
             section="This installation",
         ),

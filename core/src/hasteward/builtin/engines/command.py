@@ -19,9 +19,8 @@ def _work(_inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "An engine supports one kind of database with one operator, and is installed as its own package. If an"
-    " engine uses names of hasteward 0.1.0 that have changed, they keep working and are listed with their new"
-    " names.",
+    "An engine is a separately installed package that adds support for a kind of database. If an engine uses"
+    " deprecated API names, the list shows their replacements.",
     data="hasteward.builtin.engines.request:EnginesData",
     examples=("hasteward engines", "hasteward engines --output json"),
 )

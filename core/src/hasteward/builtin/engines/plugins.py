@@ -76,8 +76,8 @@ def _answer(inputs: Inputs) -> Answer:
 
 COMMAND = Command(
     _answer,
-    "Every feature of hasteward is a plugin. It also names the plugins that cannot be loaded, and commands"
-    " that are left out because their name is taken.",
+    "Every feature of hasteward is a plugin. The list also shows plugins that cannot be loaded, and commands"
+    " that are unavailable because another plugin uses their name.",
     data=PluginsData,
     examples=("hasteward plugins", "hasteward plugins --output json"),
 )

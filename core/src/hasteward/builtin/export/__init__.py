@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "export",
-            "Write a snapshot to a file, checked byte by byte.",
+            "Write a backup to an SQL file or an archive.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Backup and restore",

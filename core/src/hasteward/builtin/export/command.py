@@ -71,8 +71,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Writes plain SQL, or a tar of directories. The file appears under its name only after all data has"
-    " matched its checksums.",
+    "Writes plain SQL for an SQL database, and a tar archive for directories. The file appears only after"
+    " all data has matched its checksums.",
     settings=(SNAPSHOT, FILE, *PART, TABLE, RAW, *CLUSTER, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
@@ -91,4 +91,5 @@ COMMAND = Command(
         "hasteward export -c shop -n db --backups-path /backups --snapshot 4f2a9c1e -o -",
     ),
     ignores=GLOBAL_FLAGS,
+    essential=("cluster", "namespace", "backups_path", "snapshot", "file", "database", "table", "force"),
 )

@@ -13,7 +13,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "retire",
-            "Expect no more backups of a cluster.",
+            "Stop expecting backups of a cluster that you have removed.",
             f"{__name__}.command:COMMAND",
             section="Repositories",
         ),

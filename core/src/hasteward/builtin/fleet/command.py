@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from hasteward.cli.paint import Paint
 
 LATE = per_run(
-    "late", Kind.BOOLEAN, "If some series of the cluster are on time, retire only those that are late."
+    "late", Kind.BOOLEAN, "Retire only the cluster's overdue retention groups, if others are on time."
 )
 
 
@@ -52,9 +52,9 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "For a cluster that is gone on purpose: `get status --fleet` no longer calls it late. This is recorded in"
-    " the repository, for every machine that reads it. No backup is removed, and the cluster's next backup"
-    " ends its retirement.",
+    "Afterwards, `get status --fleet` no longer reports the cluster as overdue. This is recorded in the"
+    " repository, so it applies on all machines. No backup is deleted. If the cluster is backed up again, it"
+    " is monitored again.",
     settings=(NAME, NAMESPACE, ENGINE, LATE, DRY_RUN, *REPOSITORY),
     exit_codes={**STORE_CODES, ExitCode.REPOSITORY_LOCKED: "a prune is running"},
     notes={**SELECTING, "cluster": "The cluster to retire."},

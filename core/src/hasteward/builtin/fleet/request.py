@@ -58,7 +58,7 @@ class Fleet:
 
     `repositories` are keyed by name; the value is an error if the repository's settings are invalid. `tables`
     are the names of clusters in the configuration file, and `expected` the clusters that must have a backup.
-    An empty `engine` or `namespace` matches all. For `max_age` and `copied_every`, see
+    An empty `engine`, `namespace` or `name` matches all. For `max_age` and `copied_every`, see
     `rules.assess_backups`.
     """
 
@@ -69,6 +69,7 @@ class Fleet:
     namespace: str = ""
     max_age: str = ""
     copied_every: timedelta = rules.WEEKLY
+    name: str = ""
 
     def read(self, run: Execution) -> FleetData:
         """Read and summarize all repositories. An unreadable repository does not stop the others."""
@@ -103,8 +104,21 @@ class Fleet:
         return summary._replace(clusters=clusters)
 
     def shows(self, cluster: ClusterData | ClusterRef) -> bool:
-        """Return whether the cluster matches the filters `engine` and `namespace`; "" matches all."""
+        """Return whether the cluster matches the filters `engine`, `namespace` and `name`; "" matches all."""
+        return self._is_in_scope(cluster) and self.name in {"", cluster.name}
+
+    def _is_in_scope(self, cluster: ClusterData | ClusterRef) -> bool:
         return self.engine in {"", cluster.engine} and self.namespace in {"", cluster.namespace}
+
+    def narrowed(self, name: str, configured: ClusterData | ClusterRef | None = None) -> Fleet:
+        """Return the fleet filtered by ``--cluster NAME``.
+
+        `configured` is the cluster of the config section NAME, if there is one. It takes precedence over
+        other clusters of that name, unless ``--engine`` or ``--namespace`` rules it out.
+        """
+        if configured is None or not self._is_in_scope(configured):
+            return replace(self, name=name)
+        return replace(self, engine=configured.engine, namespace=configured.namespace, name=configured.name)
 
     def cluster(self, contents: RepositoryContents, name: str, now: datetime) -> FleetClusterRow:
         """Assess the backups that a repository holds of the cluster ``ENGINE/NAMESPACE/NAME``."""

@@ -28,11 +28,11 @@ from hasteward.scheduling.schedule import UTC_ZONE, Schedule
 _STALL_SECONDS = 20.0
 
 
-def fleet_of(inputs: Inputs) -> Fleet:
+def fleet_of(inputs: Inputs, only: str = "") -> Fleet:
     """Return the fleet for ``--fleet``: all configured repositories, or the one that a flag names.
 
     Only flags filter the clusters. An engine or a namespace that is configured for other commands must not
-    hide a part of the fleet.
+    hide a part of the fleet. `only` is the value of ``--cluster``.
     """
     settings = inputs.settings
     is_one_repository = _names_one_repository(settings)
@@ -48,7 +48,7 @@ def fleet_of(inputs: Inputs) -> Fleet:
     clusters = {name: _cluster_of_table(table, inputs) for name, table in tables_by_name.items()}
     expected = (cluster for name, cluster in clusters.items() if _should_have_backups(tables_by_name[name]))
     return replace(
-        fleet,
+        fleet.narrowed(only, clusters.get(only)),
         tables={cluster: name for name, cluster in reversed(clusters.items())},
         expected=() if is_one_repository else tuple(dict.fromkeys(expected)),
         copied_every=max(_copy_intervals(inputs)),

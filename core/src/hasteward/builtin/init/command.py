@@ -15,14 +15,16 @@ if TYPE_CHECKING:
 FROM = per_run(
     "from",
     Kind.TEXT,
-    "Use the chunker parameters of this repository, so that copies between the two share data: a NAME of the"
-    " configuration file, kubernetes:NAME, or a path or URL.",
+    "Take the chunker parameters from this repository, so that copied backups are deduplicated. Give a"
+    " configured name, kubernetes:NAME, a path or a URL.",
     metavar="REPOSITORY",
+    completes="repositories",
 )
 IF_MISSING = per_run(
     "if_missing",
     Kind.BOOLEAN,
-    "Succeed if there is a repository already, and the password opens it. A lost one is not replaced.",
+    "Succeed if the repository already exists and the password opens it. A repository that has disappeared"
+    " is not recreated.",
 )
 
 
@@ -54,21 +56,22 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Only this and `config init` do: for other commands, a missing volume or a misspelt path is an error. If"
-    " another repository was at this location before, it refuses, because the volume may not be mounted.",
+    "Only `init` and `config init` create repositories, so a mistyped path in another command is an error."
+    " If this location had another repository before, `init` refuses, because its volume may not be mounted.",
     settings=(FROM, IF_MISSING, DRY_RUN, FORCE, NAME, *REPOSITORY),
     exit_codes={
         **{code: text for code, text in STORE_CODES.items() if code is not ExitCode.NO_REPOSITORY},
         ExitCode.INVALID: "a value is invalid, or the repository exists",
     },
     notes={
-        "force": "Give up the repository that was at this location before: create a new one, or accept the"
-        " one that is there now.",
-        "cluster": "Create the repository of this [clusters.NAME] of the configuration file.",
+        "force": "Forget the repository that was at this location before. Create a new repository, or accept"
+        " the one that is there now.",
+        "cluster": "Create the repository that this configured cluster uses.",
     },
     data="hasteward.builtin.init.request:InitData",
     examples=(
         "hasteward init --backups-path /backups",
         "hasteward init --backups-path /mnt/usb/backups --from /backups",
     ),
+    essential=("backups_path", "restic_password_file", "credentials_file", "from", "if_missing", "force"),
 )

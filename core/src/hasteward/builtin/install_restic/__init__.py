@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "install-restic",
-            "Install a restic that is new enough, for hasteward alone.",
+            "Install a supported version of restic for hasteward's own use.",
             f"{__name__}.command:COMMAND",
             section="This installation",
         ),

@@ -20,16 +20,17 @@ if TYPE_CHECKING:
 FROM = per_run(
     "from",
     Kind.TEXT,
-    "Take this file or URL: the program, or a .bz2 of restic's releases. Needs --sha256.",
+    "Install from this file or URL: a restic binary or a .bz2 release. Needs --sha256.",
     metavar="FILE",
 )
 SHA256 = per_run(
-    "sha256", Kind.TEXT, "Checksum of --from, as SHA256SUMS of the release has it.", metavar="HEX"
+    "sha256", Kind.TEXT, "Checksum of the --from file, as listed in the release's SHA256SUMS.", metavar="HEX"
 )
 SELF_UPDATE = per_run(
     "self_update",
     Kind.BOOLEAN,
-    "Let the restic on PATH download its newest release, and verify the signature. It stays as it is.",
+    "Use the restic on PATH to download the latest release and verify its signature. The restic on PATH is"
+    " not changed.",
 )
 
 
@@ -74,15 +75,15 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Puts it into ~/.local/share/hasteward (XDG_DATA_HOME), where hasteward looks before it looks on PATH."
-    " On Debian and Ubuntu it is the package of the development release, from this machine's mirror and"
-    " checked with apt's keys; no package is installed. Elsewhere the default is --self-update. Run it again"
-    " to upgrade.",
+    "Installs restic in ~/.local/share/hasteward (XDG_DATA_HOME), which hasteward searches before PATH. On"
+    " Debian and Ubuntu, the binary is extracted from the development release's package, which is downloaded"
+    " from your apt mirror and checked with apt's keys. On other systems, the default is --self-update. Run"
+    " the command again to upgrade.",
     settings=(FROM, SHA256, SELF_UPDATE, DRY_RUN),
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the file cannot be read",
-        ExitCode.DEPENDENCY: "the download failed, or that restic is not accepted; nothing was changed",
-        ExitCode.UNPROVEN: "the file has another checksum; nothing was changed",
+        ExitCode.DEPENDENCY: "the download failed or that restic is not supported, and nothing was changed",
+        ExitCode.UNPROVEN: "the checksum does not match, and nothing was changed",
     },
     data="hasteward.builtin.install_restic.request:InstalledResticData",
     examples=("hasteward install-restic", "hasteward install-restic --self-update"),

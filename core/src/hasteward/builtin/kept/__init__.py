@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "discard",
-            "Remove the data that restores have kept.",
+            "Delete pre-restore copies to free their space.",
             f"{__name__}.command:DISCARD",
             observed=True,
             deletes=True,
@@ -20,7 +20,7 @@ def commands() -> tuple[CommandSpec, ...]:
         ),
         CommandSpec(
             "get kept",
-            "List the data that restores have kept.",
+            "List the pre-restore copies that `undo` can bring back.",
             f"{__name__}.command:GET",
             section="Look around",
             suggest_for=("kept",),

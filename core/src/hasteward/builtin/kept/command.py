@@ -19,25 +19,24 @@ if TYPE_CHECKING:
 _OLDER_THAN = per_run(
     "older_than",
     Kind.INTEGER,
-    "Only what has been kept for more days than this; a recovered server only if it is named.",
+    "Delete only copies older than this many days. A recovered server is then deleted only if you name it.",
     metavar="DAYS",
 )
 _MARK = per_run(
     "mark",
     Kind.TEXT,
-    "Say that this database, which a killed restore has left marked as incomplete, is whole. Only the mark is"
-    " removed.",
+    "Remove the `incomplete` mark that an interrupted restore left on this database. No data is deleted.",
     metavar="NAME",
 )
 #: HASTEWARD_FORCE may be set for repairs, and must not delete what an application has written
 _FORCE = replace(
-    FORCE, env=(), help="Also remove data that is open, or was written to after it was set aside."
+    FORCE, env=(), help="Also delete copies that are in use, or were modified after the restore."
 )
 SERVER_SETTINGS = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
 _CLUSTER = (*SERVER_SETTINGS, *SHARE)
 _CODES = {
-    ExitCode.INVALID: "a value is invalid, or what it names does not exist",
-    ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
+    ExitCode.INVALID: "a value is invalid, or names something that does not exist",
+    ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or a privilege is missing",
 }
 
 
@@ -66,8 +65,9 @@ def _discard_work(inputs: Inputs) -> Work:
 
 GET = Command(
     _get_kept_work,
-    "Lists what restores and undos have replaced, and what killed ones have left, with size and age. It takes"
-    " space in the server or directory until `hasteward discard` removes it.",
+    "`restore` and `undo` keep a copy of the data that they replace. This command lists those copies and the"
+    " leftovers of interrupted runs, with size and age. They use disk space until you run `hasteward"
+    " discard`.",
     settings=_CLUSTER,
     exit_codes=_CODES,
     data="hasteward.builtin.kept.request:KeptListData",
@@ -75,17 +75,19 @@ GET = Command(
 )
 DISCARD = Command(
     _discard_work,
-    "Removes kept data for good: it may be in no backup, and its run can no longer be undone. NAME is a name"
-    " or a run that `hasteward get kept` lists; without one, all kept data of the cluster is meant. What is"
-    " open, or was written to after it was set aside, is skipped. Live data is never removed.",
+    "Deletion is permanent: the data may be in no backup, and the restore can no longer be undone. NAME is a"
+    " name or a run id from `hasteward get kept`. Without NAME, all pre-restore copies of the cluster are"
+    " deleted. Copies that are in use or were modified after the restore are skipped. Live data is never"
+    " deleted.",
     settings=(_OLDER_THAN, _MARK, _FORCE, YES, CONFIRM, DRY_RUN, *_CLUSTER),
     exit_codes={
         **_CODES,
-        ExitCode.PARTIAL: "some data is in use and was skipped; the rest is removed",
-        ExitCode.REFUSED: "it was not confirmed, is still needed or in use, or another run is active",
+        ExitCode.PARTIAL: "some copies are in use and were skipped",
+        ExitCode.REFUSED: "confirmation is missing, the copy is still needed or in use, or another run is"
+        " active",
     },
     arguments=(Argument("name", required=False, several=True),),
-    notes={"yes": "Confirm what the plan removes."},
+    notes={"yes": "Delete without asking for confirmation."},
     data="hasteward.builtin.kept.request:DiscardData",
     examples=(
         "hasteward discard -c shop -n db --dry-run",

@@ -24,7 +24,7 @@ def commands() -> tuple[CommandSpec, ...]:
         ),
         CommandSpec(
             "key rotate",
-            "Replace a repository's password where it is stored.",
+            "Change a repository's password, and store the new one.",
             f"{__name__}.rotate:COMMAND",
             observed=True,
             deletes=True,

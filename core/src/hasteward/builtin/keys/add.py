@@ -83,8 +83,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "The existing passwords stay valid. Give each machine a password of its own, to be able to remove one"
-    " without changing the others.",
+    "Existing passwords stay valid. If each machine has its own password, you can revoke one without"
+    " changing the others.",
     settings=(*NEW, DRY_RUN, *REPOSITORY),
     exit_codes=KEY_CODES,
     data="hasteward.builtin.keys.request:KeyChangeData",

@@ -33,8 +33,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Takes a key's id, or its beginning. The key in use cannot be removed, but `hasteward key rotate`"
-    " replaces it.",
+    "Give an id from `hasteward key list`, or a prefix of it. You cannot remove the key that you are using."
+    " To replace that key, run `hasteward key rotate`.",
     settings=(YES, DRY_RUN, *REPOSITORY),
     arguments=(Argument("id"),),
     exit_codes=KEY_CODES,

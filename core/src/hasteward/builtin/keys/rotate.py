@@ -39,9 +39,9 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Creates a new password and stores it in place of the old one, in a file or a Kubernetes Secret. The old"
-    " one is removed from the repository only after the new one was read back and has opened it. If a run is"
-    " killed, the next one completes it. It refuses if another repository takes its password from there.",
+    "Generates a password and writes it to the password file or Kubernetes Secret. The old key is removed"
+    " only after the stored password has opened the repository. If the command is interrupted, run it again."
+    " It refuses if another repository uses the same file or Secret.",
     settings=(YES, DRY_RUN, *REPOSITORY),
     exit_codes=KEY_CODES,
     notes={"yes": "Confirm that other copies of the old password will stop working."},
@@ -50,4 +50,5 @@ COMMAND = Command(
         "hasteward key rotate --backups-path /backups --dry-run",
         "hasteward key rotate --backups-path /backups --restic-password-file /etc/hasteward/password --yes",
     ),
+    essential=("backups_path", "restic_password_file", "restic_password_secret", "dry_run", "yes"),
 )

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from hasteward.domain.snapshots.listing import SnapshotFilter
 
 _LISTING_SETTINGS = (
-    per_run("recursive", Kind.BOOLEAN, "List all levels below it.", short="-R"),
-    per_run("match", Kind.TEXT, "Only names that contain this text, in upper or lower case.", metavar="TEXT"),
+    per_run("recursive", Kind.BOOLEAN, "List recursively.", short="-R"),
+    per_run("match", Kind.TEXT, "List only names that contain this text, ignoring case.", metavar="TEXT"),
     per_run("offset", Kind.INTEGER, "Skip the first N entries.", metavar="N"),
     per_run("limit", Kind.INTEGER, "List at most N entries: 1000 by default, all with 0.", metavar="N"),
 )
@@ -86,12 +86,13 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "NAME is a database, a database and a table, or the full path of a directory or file. The last line is"
-    " the command that restores it. Needs only the repository, and prints no content.",
+    "NAME is a database, a database and a table, or the full path of a directory or file. The output ends"
+    " with the command that restores NAME. `ls` needs only the repository, and never prints rows or file"
+    " contents.",
     settings=(SNAPSHOT, *_LISTING_SETTINGS, *PART, ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
     arguments=(Argument("name", required=False, several=True),),
     exit_codes={**STORE_CODES, ExitCode.UNPROVEN: "the stored data does not match its checksums"},
-    notes={**SELECTING, "database": "The same as the first NAME."},
+    notes={**SELECTING, "database": "Database to list, as an alternative to NAME."},
     needs_cluster=False,
     backups_only=True,
     data="hasteward.builtin.ls.request:LsData",
@@ -99,4 +100,5 @@ COMMAND = Command(
         "hasteward ls -c shop orders --backups-path /backups",
         "hasteward ls --snapshot 4f2a9c1e /srv/www --recursive --match logo --backups-path /backups",
     ),
+    essential=("cluster", "namespace", "backups_path", "snapshot", "recursive", "match", "limit"),
 )

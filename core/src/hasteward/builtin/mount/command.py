@@ -27,8 +27,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Read-only, until the command is interrupted. Needs FUSE. Each backup is a file or a tree of files, whose"
-    " data is read from the repository on access. Checksums are not compared; `hasteward export` does that.",
+    "The mount is read-only and lasts until you press Ctrl-C. It needs FUSE. Each backup appears as a file"
+    " or a directory tree. Unlike `hasteward export`, the mount does not compare the backup's checksums.",
     settings=REPOSITORY,
     arguments=(Argument("directory"),),
     exit_codes={

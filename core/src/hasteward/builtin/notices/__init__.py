@@ -25,7 +25,7 @@ def options() -> tuple[OptionSpec, ...]:
     return (
         _option(
             "pre_hook",
-            "Program to run before a run; if it does not exit with 0, the run is refused.",
+            "Program to run before a command. If it fails, the command is refused.",
             Kind.COMMAND,
         ),
         _option("post_hook", "Program to run after every run.", Kind.COMMAND),
@@ -33,30 +33,30 @@ def options() -> tuple[OptionSpec, ...]:
         HOOK_TIMEOUT,
         _option(
             "hook_verbs",
-            "Commands with hook programs, notices and messages.",
+            "Commands that trigger hooks, webhooks and notifications.",
             Kind.LIST,
             ("backup", "restore", "repair", "undo", "run"),
         ),
         _option("ping_url", "URL to ping when a backup or `run` starts, succeeds or fails.", secret=True),
-        _option("notice_url", "URL to send the run report to after a run.", secret=True),
+        _option("notice_url", "Webhook URL that receives the report of a run.", secret=True),
         _option(
             "notice_when",
-            "Send a notice after failed runs only, or after every run.",
+            "Call the webhook after failed runs only, or after every run.",
             Kind.CHOICE,
             "failure",
             ("failure", "always"),
         ),
-        _option("notify", "URLs of apprise, for messages by mail or in a chat.", Kind.LIST, secret=True),
+        _option("notify", "Apprise URLs for notifications by email or chat.", Kind.LIST, secret=True),
         _option(
             "notify_when",
-            "Send a message when something fails or is well again, or after every run.",
+            "Notify only on failure and recovery, or after every run.",
             Kind.CHOICE,
             "change",
             ("change", "always"),
         ),
         _option(
             "notice_timeout",
-            "Seconds to wait for the answer to a ping, notice or message.",
+            "Seconds to wait for the reply to a ping, webhook or notification.",
             Kind.SECONDS,
             10.0,
         ),
@@ -74,7 +74,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "notify test",
-            "Send a test message by mail or to a chat.",
+            "Send a test notification by email or chat.",
             f"{__name__}.command:COMMAND",
             section="Unattended",
         ),

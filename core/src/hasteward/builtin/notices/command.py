@@ -73,9 +73,9 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Sends one message to each URL of the setting `notify`, and says why if it cannot.",
+    "Sends a notification to each URL in the setting `notify`, and reports any errors.",
     settings=(setting("notify"), setting("notice_timeout")),
-    exit_codes={ExitCode.FAILED: "a message was not sent", ExitCode.INVALID: "no URL is configured"},
+    exit_codes={ExitCode.FAILED: "a notification was not sent", ExitCode.INVALID: "no URL is configured"},
     data=NotifyData,
     examples=("hasteward notify test", "hasteward notify test --config /etc/hasteward/config.toml"),
 )

@@ -63,7 +63,7 @@ JOBS = (
         "job_retries", "How often a Job is retried after an error that may be temporary.", "N", 3
     ),
     _integer_setting(
-        "job_history", "Successful Jobs to keep for each schedule, and as many failed ones.", "N", 1
+        "job_history", "Number of successful Jobs, and of failed Jobs, to keep for each schedule.", "N", 1
     ),
 )
 RUNS = _integer_setting(
@@ -72,13 +72,13 @@ RUNS = _integer_setting(
 TRIAGES = _integer_setting("triages", "Maximum number of triages at the same time.", "N", 4)
 OBJECT_HISTORY = _integer_setting(
     "object_history",
-    "Finished DatabaseBackups to keep for each cluster, and as many DatabaseRestores.",
+    "Number of finished DatabaseBackups, and of DatabaseRestores, to keep for each cluster.",
     "N",
     10,
 )
 URL_DIR = _text_setting(
     "url_dir",
-    "Folder with the URLs for messages and pings about policies; a Secret is mounted there.",
+    "Directory where the Secret with the policies' notification and ping URLs is mounted.",
     "DIR",
 )
 HEALTH_PORT = _integer_setting("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
@@ -154,9 +154,9 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Carries out BackupPolicies: it backs up, triages, repairs and checks every database whose annotation"
-    " names a policy. It also carries out DatabaseBackups and DatabaseRestores. If several replicas run, one"
-    " of them is active. SIGTERM stops it with status 0.",
+    "The operator backs up, triages, repairs and checks every database that is annotated with a"
+    " BackupPolicy. It also runs DatabaseBackups and DatabaseRestores. Only one replica is active at a time."
+    " On SIGTERM, the operator exits with status 0.",
     settings=(
         NAMESPACE,
         ALL_NAMESPACES,
@@ -172,10 +172,11 @@ COMMAND = Command(
     ),
     exit_codes={
         ExitCode.INVALID: "a value is invalid",
-        ExitCode.DEPENDENCY: "the API cannot be reached, or a port is in use",
+        ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or a port is in use",
     },
     notes={"namespace": "Only clusters of this namespace."},
     data="hasteward.app.output.results:ServeData",
     examples=("hasteward serve -A", "hasteward serve -n db --inside"),
     ignores=HARMLESS_FLAGS,
+    essential=("namespace", "all_namespaces", "inside", "job_namespace", "image", "runs", "metrics_port"),
 )

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "prune",
-            "Remove the backups that a retention policy does not keep.",
+            "Delete old backups according to a retention policy.",
             f"{__name__}.command:COMMAND",
             observed=True,
             deletes=True,

@@ -37,21 +37,21 @@ def _count_setting(name: str, text: str) -> Setting:
 
 KEEP = (
     _count_setting("keep_last", "Keep the last N backups."),
-    _count_setting("keep_daily", "Keep the newest backup of each of the last N days that have one."),
-    _count_setting("keep_weekly", "The same for weeks."),
-    _count_setting("keep_monthly", "The same for months."),
-    _count_setting("keep_yearly", "The same for years."),
+    _count_setting("keep_daily", "Keep the last N daily backups. Days without a backup do not count."),
+    _count_setting("keep_weekly", "Keep the last N weekly backups."),
+    _count_setting("keep_monthly", "Keep the last N monthly backups."),
+    _count_setting("keep_yearly", "Keep the last N yearly backups."),
     lasting(
         "keep_within",
         Kind.TEXT,
-        "Keep all backups of this period before the newest one, for example 14d or 1y5m7d2h.",
+        "Keep all backups made within this time before the newest backup, for example 14d or 1y5m7d2h.",
         metavar="TIME",
     ),
-    _count_setting("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),
+    _count_setting("min_backups", "Always keep at least N proven backups of each cluster."),
     _count_setting(
         "keep_after_loss",
-        "When a database, a path or a top-level file or folder has gone or halved, keep the last backup"
-        " before that for N days.",
+        "If a database, a path, or a top-level file or directory disappears or halves in size, keep the last"
+        " backup before the loss for N days.",
     ),
 )
 _KEEP_NAMES = tuple(setting.name for setting in KEEP)
@@ -67,8 +67,8 @@ BY_POLICY = Setting(
 _REBUILD_INDEX = Setting(
     "rebuild_index",
     Kind.BOOLEAN,
-    "For a disk that has no room for a second index: remove no snapshot, and delete the index before the"
-    " unused data. No backup can be restored until it has finished.",
+    "Free space on a full disk by deleting the index before the unused data. No snapshot is removed, but"
+    " nothing can be restored until the command finishes.",
     default=False,
 )
 
@@ -176,11 +176,12 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Removes the snapshots that no --keep option keeps, and deletes their data. The snapshots of one run"
-    " count as one backup, and each selection of a cluster, such as a directory, is counted separately. Its"
-    " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
-    " takes the place of a sound one. A --keep option that is not given has its default, or the value of the"
-    " cluster's prune job or BackupPolicy if that keeps more; 0 disables it.",
+    "Deletes the backups that no --keep option keeps. The options apply to each retention group: the backups"
+    " of one cluster with the same databases or paths. The snapshots of one run count as one backup. The"
+    " newest proven and the newest verified backup are always kept, and a damaged or unproven backup never"
+    " displaces a good one.\n\n"
+    "A --keep option that you omit still applies, with its default. If the cluster's prune job or"
+    " BackupPolicy keeps more, that value applies instead. Set an option to 0 to disable it.",
     settings=(
         *KEEP,
         BY_POLICY,
@@ -196,7 +197,7 @@ COMMAND = Command(
     ),
     exit_codes={
         **STORE_CODES,
-        ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",
+        ExitCode.PARTIAL: "pruned, but the object locks of the remaining files were not extended",
         ExitCode.DEPENDENCY: "restic is missing, or the repository cannot be reached or is append-only",
         ExitCode.REPOSITORY_LOCKED: "a backup, restore, verify, export, copy or another prune is running",
     },
@@ -204,7 +205,8 @@ COMMAND = Command(
         **SELECTING,
         "dry_run": "List the snapshots that would be removed and kept, with the reasons. Change nothing.",
         "confirm": "Prune only if that removes the same snapshots as the dry run that printed this token.",
-        "yes": "Confirm that several clusters are pruned, or RESTIC_REPOSITORY, or the policy's repository.",
+        "yes": "Do not ask for confirmation. `prune` asks if it covers several clusters, or if the"
+        " repository comes from RESTIC_REPOSITORY or a policy.",
     },
     data="hasteward.builtin.prune.request:PruneData",
     examples=(
@@ -212,6 +214,17 @@ COMMAND = Command(
         "hasteward prune -c shop --backups-path /backups --keep-daily 14",
     ),
     job=True,
-    essential=("dry_run",),
     ignores=HARMLESS_FLAGS,
+    essential=(
+        "cluster",
+        "backups_path",
+        "dry_run",
+        "keep_last",
+        "keep_daily",
+        "keep_weekly",
+        "keep_monthly",
+        "keep_yearly",
+        "keep_within",
+        "yes",
+    ),
 )

@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
 NO_ESCROW = per_run(
-    "no_escrow", Kind.BOOLEAN, "Do not take a backup before the repair.", env=("HASTEWARD_NO_ESCROW",)
+    "no_escrow",
+    Kind.BOOLEAN,
+    "Skip the escrow, the safety backup before the repair.",
+    env=("HASTEWARD_NO_ESCROW",),
 )
 DISCARD_BRANCH = per_run(
     "discard_branch",
@@ -27,13 +30,14 @@ DISCARD_BRANCH = per_run(
 PROMOTE = per_run(
     "promote",
     Kind.INTEGER,
-    "Make the data of member N that of the cluster, if the latest data is not on the primary.",
+    "Continue the cluster from the data of member N. Use this if the primary lacks the latest data.",
     metavar="N",
 )
 UNPAUSE = per_run(
     "unpause",
     Kind.BOOLEAN,
-    "Repair nothing. Undo as much of an interrupted repair as loses no data, so that failover is on again.",
+    "Only turn failover back on after an interrupted repair, by undoing the steps that can be undone without"
+    " data loss.",
 )
 
 
@@ -102,23 +106,22 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Reads every member first, as `triage --deep` does, then repairs the unhealthy ones, one after the other."
-    " Data that only one member has is saved and proven before it is overwritten. If a run dies, the next one"
-    " finishes or undoes its repair; `hasteward undo` only undoes it.",
+    "Examines every member as `triage --deep` does, then repairs the unhealthy members one at a time. Data"
+    " that exists on only one member is backed up before it is overwritten. If a repair is interrupted, the"
+    " next `repair` finishes it or rolls it back. `hasteward undo` only rolls it back.",
     settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, UNPAUSE, YES, CONFIRM, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
         ExitCode.UNHEALTHY: "the cluster is not healthy (yet), or its health is unknown",
-        ExitCode.UNPROVEN: "the data to save first was not proven, so nothing was overwritten",
+        ExitCode.UNPROVEN: "the safety backup could not be proven, so nothing was overwritten",
     },
     notes={
-        "instance": "Repair only this member. If the members have diverged, it is the one to overwrite; if a"
-        " majority is lost for good, the one to continue with.",
-        "force": "With -i: overwrite a member of a diverged cluster, or a healthy one; continue with the"
-        " remaining members if a majority is lost; give up a replica whose absence has filled the primary's"
-        " volume. With --promote: choose whose data stays if the members have diverged. With either: decide"
-        " where the files of a stopped member give no position.",
+        "instance": "Repair only member N. After a split brain, N is the member to overwrite. If quorum is"
+        " permanently lost, N is the member to continue with.",
+        "force": "With -i: overwrite a diverged or healthy member, continue without quorum, or give up an"
+        " absent replica that has filled the primary's disk. With --promote: choose whose data survives a"
+        " split brain. With either: proceed although a stopped member's position is unknown.",
     },
     needs_repository=lambda settings: not (settings.flag("no_escrow") or settings.flag("unpause")),
     repository_on_demand=True,
@@ -128,6 +131,17 @@ COMMAND = Command(
         "hasteward repair -c shop -n db --dry-run",
         "hasteward repair -c shop -n db --backups-path /backups -i 2",
     ),
-    essential=("dry_run", "instance", "force", "yes"),
     ignores=HARMLESS_FLAGS,
+    essential=(
+        "cluster",
+        "namespace",
+        "dry_run",
+        "instance",
+        "promote",
+        "force",
+        "backups_path",
+        "no_escrow",
+        "unpause",
+        "yes",
+    ),
 )

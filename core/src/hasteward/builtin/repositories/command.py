@@ -52,21 +52,22 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Lists the repository of the settings, those of the configuration file, the BackupRepository objects of"
-    " the Kubernetes cluster, and others that this machine has used before. For a BackupRepository, the state"
-    " that the operator has written is shown; without an operator, the repository is opened.",
+    "Lists the repositories from --backups-path, the configuration file and BackupRepository objects, and"
+    " any others that this machine has used. For a BackupRepository, it shows the state that the operator"
+    " has recorded. Without an operator, it opens the repository.",
     settings=(NAMESPACE, ALL_NAMESPACES, WATCH, *REPOSITORY),
     exit_codes={
         ExitCode.INVALID: "a value is invalid",
-        ExitCode.DEPENDENCY: "none could be opened",
-        ExitCode.PARTIAL: "some could not be opened",
+        ExitCode.DEPENDENCY: "no repository could be opened",
+        ExitCode.PARTIAL: "some repositories could not be opened",
     },
     notes={
-        "namespace": "Accepted; repositories have no namespace.",
-        "all_namespaces": "Accepted; repositories have no namespace.",
+        "namespace": "Accepted, but has no effect: repositories have no namespace.",
+        "all_namespaces": "Accepted, but has no effect: repositories have no namespace.",
     },
     needs_repository=False,
     data="hasteward.builtin.repositories.request:RepositoriesData",
     examples=("hasteward get repositories", "hasteward get repositories --output wide"),
     ignores=GLOBAL_FLAGS,
+    essential=("backups_path", "watch"),
 )

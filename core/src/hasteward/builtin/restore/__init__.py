@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "restore",
-            "Restore a proven snapshot.",
+            "Restore a backup, or recover to a point in time (--at).",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Backup and restore",

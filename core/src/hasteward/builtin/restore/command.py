@@ -31,14 +31,14 @@ _FULL_ID = "[0-9a-f]{64}"
 AT = per_run(
     "at",
     Kind.TEXT,
-    "A past moment, such as 14:31 or '10 minutes ago'. It is recovered from the database's logs. A day and a"
-    " zone may be added: '2026-12-29 14:31:05 UTC'.",
+    "Point in time to recover from the WAL or binlog, such as 14:31, '10 minutes ago' or '2026-12-29"
+    " 14:31:05 UTC'.",
     metavar="TIME",
 )
 BEFORE = per_run(
     "before_change",
     Kind.TEXT,
-    "Restore the moment just before this transaction of `hasteward get changes`.",
+    "Recover to just before this transaction. `hasteward get changes` lists the ids.",
     metavar="ID",
     spelled="--before",
 )
@@ -56,7 +56,8 @@ FROM_CLUSTER = per_run(
 ORIGINAL_IS_GONE = per_run(
     "original_is_gone",
     Kind.BOOLEAN,
-    "Confirm that the backup's source is gone for good: its events, jobs and subscriptions run here.",
+    "Confirm that the server that was backed up is permanently gone, so that its database events, jobs and"
+    " subscriptions may run here.",
 )
 AS = per_run(
     "as",
@@ -67,41 +68,41 @@ AS = per_run(
 KEEP_OLD = Setting(
     "keep_old",
     Kind.BOOLEAN,
-    "Keep the replaced data, so that the restore can be undone.",
+    "Keep a pre-restore copy of the replaced data, so that the restore can be undone.",
     default=True,
     negated=True,
 )
 AS_SUPERUSER = per_run(
     "as_superuser",
     Kind.BOOLEAN,
-    "Load the dump with superuser rights. Only safe if you trust everybody who could write to the source.",
+    "Load the dump with superuser privileges. Only safe if you trust everybody who could write to the"
+    " source.",
 )
 SKIP_BROKEN = per_run(
     "skip_broken",
     Kind.BOOLEAN,
-    "Go on without the indexes, constraints and views that cannot be created, and list them. No safety check"
-    " is overridden.",
+    "Skip and list the indexes, constraints and views that cannot be created. No safety check is overridden.",
 )
 PARALLEL = lasting(
     "restore_sessions",
     Kind.INTEGER,
-    "Sessions that load the backup of an SQL server side by side. By default, or with 0, as many as the"
-    " server's cores, memory and free connections allow; half of that while it is in use.",
+    "Number of parallel sessions that load an SQL backup. By default, or with 0, it depends on the server's"
+    " cores, memory and free connections, and is halved if the server is in use.",
     metavar="N",
     spelled="--parallel",
 )
 OBJECT = per_run(
     "object",
     Kind.TEXT,
-    "The DatabaseRestore that this run carries out, at most once. The operator sets it.",
+    "Set by the operator: the DatabaseRestore that this run belongs to. Each runs at most once.",
     metavar="NAME/UID",
     form="[a-z0-9.-]+/[0-9a-f-]+",
 )
 MANIFEST = per_run(
     "manifest",
     Kind.TEXT,
-    "The full id of the snapshot's manifest. If --snapshot is a full id too, no other snapshot is listed, and"
-    " so there is no warning of known damage. The operator gives it to its Jobs.",
+    "Set by the operator: the full id of the snapshot's manifest. If --snapshot is a full id too, hasteward"
+    " does not list the snapshots, and so cannot warn of known damage.",
     metavar="ID",
     form=_FULL_ID,
 )
@@ -205,7 +206,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "It is loaded beside the live data and checked. Only then is it made live.",
+    "hasteward loads the backup next to the live data, checks it, and only then swaps it in. `hasteward"
+    " undo` brings back the replaced data.",
     settings=(
         SNAPSHOT,
         AT,
@@ -237,13 +239,13 @@ COMMAND = Command(
         ExitCode.UNPROVEN: "the stored data does not match its checksums",
     },
     notes={
-        "cluster": "The cluster to restore into. Its name is that of its custom resource, or of a"
-        " [clusters.NAME] in the configuration file.",
-        "snapshot": "An id, `latest`, or `latest-verified` (the newest verified one).",
-        "programs": "With --at or --before: the directory of the scratch server's programs, where it runs.",
+        "cluster": "Cluster to restore into.",
+        "snapshot": "Snapshot id, `latest`, or `latest-verified` (the newest that passed a restore test).",
+        "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
+        " server.",
         "dry_run": "Check and print the plan, but change nothing.",
-        "force": "Override the safety checks that allow it. As a flag, it includes --skip-broken, and lets"
-        " --table replace the rows of a table that exists.",
+        "force": "Override the safety checks that allow it. The flag, unlike the variable, also implies"
+        " --skip-broken and lets --table replace the rows of an existing table.",
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server.",
         "table": f"{TABLE.help} Without --as, a dropped table comes back with its keys, indexes, triggers"
@@ -252,12 +254,21 @@ COMMAND = Command(
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.restore.request:RestoreData",
     examples=(
-        "hasteward restore -c shop -n staging --from-cluster db/shop --dry-run",
-        "hasteward restore -c shop --backups-path /backups --database orders --yes",
-    ),
-    essential=(
-        *("cluster", "snapshot", "at", "database", "table", "as", "include_path", "into", "from_cluster"),
-        *("dry_run", "yes"),
+        "hasteward restore -c shop --dry-run",
+        "hasteward restore -c shop --database orders --at 14:31 --as orders_old",
     ),
     ignores=HARMLESS_FLAGS,
+    essential=(
+        "cluster",
+        "namespace",
+        "backups_path",
+        "snapshot",
+        "at",
+        "database",
+        "table",
+        "as",
+        "from_cluster",
+        "dry_run",
+        "yes",
+    ),
 )

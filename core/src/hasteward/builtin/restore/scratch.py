@@ -18,13 +18,14 @@ SCRATCH_STORAGE_CLASS = lasting(
 SCRATCH_SETTING = lasting(
     "scratch_setting",
     Kind.LIST,
-    "Setting of the scratch server, beside those that the backup recorded of its source; may be repeated.",
+    "Server setting for the scratch server, in addition to those recorded in the backup; may be repeated.",
     metavar="NAME=VALUE",
 )
 PROGRAMS = lasting(
     "programs",
     Kind.TEXT,
-    "Run the scratch server on this machine, with the programs of this directory. Its data is below TMPDIR.",
+    "Run the scratch server on this machine, with the database binaries in this directory. Its data goes"
+    " into TMPDIR.",
     metavar="DIR",
     is_path=True,
 )

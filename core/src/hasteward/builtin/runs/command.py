@@ -11,7 +11,7 @@ from hasteward.domain.errors import ExitCode
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-LIMIT = per_run("limit", Kind.INTEGER, "List only the newest N.", default=20, metavar="N")
+LIMIT = per_run("limit", Kind.INTEGER, "List only the newest N runs.", default=20, metavar="N")
 
 
 def _work(inputs: Inputs) -> Work:
@@ -24,11 +24,12 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Newest first: what this user has run here, by hand, by a timer or through the console, except triage and"
-    " dry runs. With an id, or its beginning, the log of that run and why it failed.",
+    "Lists this user's runs, newest first, whether they were started by hand, by a timer or from the"
+    " console. Triage and dry runs are not recorded. To see the log and the error of one run, give its ID"
+    " from the list, or a prefix of the ID.",
     settings=(LIMIT,),
     arguments=(Argument("id", required=False),),
     exit_codes={ExitCode.INVALID: "there is no such run"},
     data="hasteward.builtin.runs.request:RunsData",
-    examples=("hasteward get runs", "hasteward get runs 3f9c2a71"),
+    examples=("hasteward get runs", "hasteward get runs --limit 5"),
 )

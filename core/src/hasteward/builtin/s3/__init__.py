@@ -18,7 +18,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "recover",
-            "Restore deleted or overwritten files of a repository in S3.",
+            "Undelete the files of a repository in a versioned S3 bucket.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Repositories",

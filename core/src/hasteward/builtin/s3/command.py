@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 TO = per_run(
     "to",
     Kind.TEXT,
-    "Time to go back to, for example 2026-12-20T03:00 (UTC, unless it has an offset).",
+    "Undo deletions and overwrites after this time, for example 2026-12-20T03:00 (UTC, unless it has an"
+    " offset).",
     metavar="TIME",
 )
 
@@ -60,10 +61,11 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "For a repository in a bucket with versioning. Restores the files that were deleted or overwritten after"
-    " that time, by accident or by somebody with the credentials of the backups. Newer files stay, including"
-    " backups, but those that restic cannot read are hidden."
-    " Needs the credentials of the administrator (`hasteward get file` lists its policy).",
+    "This command restores no database. For point-in-time recovery (PITR), use `hasteward restore --at"
+    " TIME`.\n\n"
+    "`recover` brings back repository files that were deleted or overwritten, for example by ransomware."
+    " Newer files and backups are kept, but files that restic cannot read are hidden. You need the bucket"
+    " administrator's credentials. `hasteward get file` lists the S3 policy for them.",
     settings=(TO, DRY_RUN, *REPOSITORY),
     exit_codes={
         code: text
@@ -75,4 +77,8 @@ COMMAND = Command(
         "hasteward recover --backups-path offsite --to 2026-12-20T03:00 --dry-run",
         "hasteward recover --backups-path offsite --to 2026-12-20T03:00+01:00",
     ),
+    usage_hint="`recover` only undeletes a repository's files in S3\n"
+    "for point-in-time recovery of a database, use `restore --at TIME`\n"
+    "hasteward restore --help",
+    essential=("backups_path", "credentials_file", "to", "dry_run"),
 )

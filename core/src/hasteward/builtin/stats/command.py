@@ -14,7 +14,7 @@ from hasteward.config.setting import Kind, per_run
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-TOTAL = per_run("total", Kind.BOOLEAN, "Only the whole repository, which is quicker.")
+TOTAL = per_run("total", Kind.BOOLEAN, "Show only the total for the repository, which is faster.")
 
 
 def _work(inputs: Inputs) -> Work:
@@ -35,8 +35,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "The size of a backup is the size of its dump. The repository needs less space for all of them, because"
-    " it stores unchanged data only once, and compressed. On a terminal, a chart shows the last 30 days.",
+    "The size of a backup is the size of its dump. The repository is smaller than the sum of its backups,"
+    " because it is deduplicated and compressed. On a terminal, a chart shows the last 30 days.",
     settings=(ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, TOTAL, *REPOSITORY),
     exit_codes=STORE_CODES,
     notes=SELECTING,

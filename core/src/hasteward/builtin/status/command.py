@@ -8,27 +8,35 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
-from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAMESPACE, REPOSITORY, WATCH
+from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY, WATCH
 from hasteward.config.setting import Kind, lasting, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
+#: Only the flag counts: a default cluster for other commands must not narrow a monitoring check.
+_ONLY_CLUSTER = replace(
+    NAME,
+    help="Only this cluster. Problems of this machine and its repositories are still reported.",
+    env=(),
+    in_file=False,
+)
 FLEET = per_run(
     "fleet",
     Kind.BOOLEAN,
-    "Instead, read all configured repositories, and show whether the backups of each cluster come on time.",
+    "Read only the repositories, and show whether the backups of every cluster in them are on time.",
 )
 PUBLISHED = per_run(
     "published",
     Kind.BOOLEAN,
-    "Triage nothing, and show the result of the operator's last triage. Needs no right to exec.",
+    "Show the operator's last triage instead of running a new one. Needs no pods/exec privilege.",
 )
 MAX_AGE = lasting(
     "max_age",
     Kind.TEXT,
-    "Where no schedule is recorded, a cluster is late if its last backup is older, as in 26h.",
+    "Report a cluster without a recorded schedule as overdue if its last backup is older than this, such as"
+    " 26h.",
     metavar="TIME",
 )
 
@@ -41,19 +49,22 @@ def _work(inputs: Inputs) -> Work:
     text = partial(status, wide=inputs.wide)
     # With --watch, results are compared without their time.
     timeless = partial(replace, time=inputs.execution.begun)
+    name = "".join(inputs.typed("cluster"))
     if inputs.settings.flag("fleet"):
         from hasteward.builtin.fleet.settings import fleet_of
 
-        return Work(FleetRequest(fleet_of(inputs)), text, every=60, timeless=timeless)
+        return Work(FleetRequest(fleet_of(inputs, name)), text, every=60, timeless=timeless)
     from hasteward.builtin.status.machine import LocalMachine
 
+    # This plugin reports the data that belongs to no cluster.
+    unasked = {"first_config"} if name else set()
     request = StatusRequest(
         inputs.access,
         engine=inputs.settings.text("engine"),
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
         published=inputs.settings.flag("published"),
-        machine=partial(LocalMachine, inputs),
+        machine=partial(LocalMachine, inputs, only=name, unasked=unasked),
     )
     work = Work(request, text, timeless=timeless)
     # With jobs, each round of --watch lists the repositories, so it is repeated only once a minute.
@@ -62,18 +73,29 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Exit status 0 means that all clusters are healthy, and that all that is scheduled is protected. It"
-    " triages the clusters of the configuration file and of Kubernetes, and judges the last run of each job,"
-    " the ages of backups, drills and copies, gaps, damage and free space. Each reason comes with a next"
-    " command. What no backup covers is listed, and does not change the exit status. Changes nothing. If a"
-    " cluster cannot be read, the others are still shown. Policies are judged by the operator's annotations,"
-    " also while it is down. The engines' own options are taken from their variables and the file.",
-    settings=(ENGINE, NAMESPACE, ALL_NAMESPACES, WATCH, PUBLISHED, FLEET, MAX_AGE, *REPOSITORY),
+    "Triages the clusters in the configuration file and in Kubernetes. Also looks for failed jobs, gaps,"
+    " damage, low disk space, and overdue backups, restore tests and copies. Each problem comes with a"
+    " command to run next. Nothing is changed.\n\n"
+    "Exits with status 0 if all is well, and 20 if it finds a problem. Data without a scheduled backup is"
+    " listed, but does not affect the exit status. BackupPolicies are checked even while the operator is"
+    " down. Engine options come from the environment and the configuration file.",
+    settings=(
+        _ONLY_CLUSTER,
+        ENGINE,
+        NAMESPACE,
+        ALL_NAMESPACES,
+        WATCH,
+        PUBLISHED,
+        FLEET,
+        MAX_AGE,
+        *REPOSITORY,
+    ),
     exit_codes={
-        ExitCode.INVALID: "a value is invalid, or the engine is not installed",
-        ExitCode.DEPENDENCY: "the API cannot be reached, or no cluster or repository could be read",
-        ExitCode.PARTIAL: "some clusters or repositories could not be read, the others are well",
-        ExitCode.UNHEALTHY: "a cluster is not healthy, or something that is scheduled is not protected",
+        ExitCode.INVALID: "a value is invalid, the cluster is not found, or the engine is not installed",
+        ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or no cluster or repository could be"
+        " read",
+        ExitCode.PARTIAL: "some clusters or repositories could not be read, and the others have no problems",
+        ExitCode.UNHEALTHY: "a cluster is unhealthy, or its backups need attention",
     },
     notes={
         "engine": "Only clusters of this engine.",
@@ -85,5 +107,7 @@ COMMAND = Command(
     metrics="hasteward.builtin.status.text:metrics",
     data="hasteward.builtin.status.results:StatusData",
     examples=("hasteward get status -A --watch", "hasteward get status --fleet"),
+    cluster_is_filter=True,
     ignores=GLOBAL_FLAGS,
+    essential=("cluster", "namespace", "all_namespaces", "watch", "fleet", "max_age", "published"),
 )

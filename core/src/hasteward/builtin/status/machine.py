@@ -29,16 +29,18 @@ class LocalMachine:
 
     `named` are the clusters by the names of their tables; the cluster at the top level of the file has the
     name "". Only flags filter them, as with ``--fleet``. The plugins in `unasked` are not asked for evidence.
+    `only` is the value of ``--cluster``.
     """
 
-    def __init__(self, inputs: Inputs, *, unasked: Collection[str] = ()) -> None:
+    def __init__(self, inputs: Inputs, *, unasked: Collection[str] = (), only: str = "") -> None:
         """Read the configured clusters, and gather the plugins' evidence and the failed native verifies.
 
         The plugins named in `unasked` are left out. A configuration error becomes evidence too, so that ``get
         status`` can still report everything else.
         """
         self._run = inputs.execution
-        self._fleet = repositories_of(inputs, configured_repositories(inputs))
+        self.only = only
+        self._fleet = repositories_of(inputs, configured_repositories(inputs)).narrowed(only)
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
@@ -66,6 +68,11 @@ class LocalMachine:
         # Jobs also work on a cluster at the top of the file, which has no name of its own.
         if "cluster" in file.values and file.tables.get("jobs"):
             clusters[""] = cluster_inputs(Table(file, "clusters"), self._run)
+        if self.only and (selected := clusters.get(self.only)):
+            cluster = None if isinstance(selected, HastewardError) else selected.cluster().cluster
+            self._fleet = self._fleet.narrowed(self.only, cluster)
+            if cluster is None or self._fleet.shows(cluster):
+                clusters = {self.only: selected}
         for name, inputs_or_error in clusters.items():
             if isinstance(inputs_or_error, HastewardError):
                 self._evidence.append(_configuration_problem(f"cluster {name}", inputs_or_error))
@@ -75,6 +82,10 @@ class LocalMachine:
                 self.named[name] = request
         if file.tables.get("jobs"):
             self._run.plugins.require("jobs", "judging the jobs of the configuration file")
+
+    def selects(self, cluster: ClusterRef) -> bool:
+        """Return whether ``--cluster`` selects this cluster, or was not given."""
+        return not self.only or self._fleet.shows(cluster)
 
     def evidence(self, listed: Collection[ClusterRef | str] | None) -> list[Evidence]:
         """Return the plugins' evidence, and what the repositories show about our clusters.
@@ -110,7 +121,7 @@ class LocalMachine:
         if not self._inputs.without_kubernetes:
             return
         selected = "/".join(part for part in (self._fleet.engine, self._fleet.namespace) if part)
-        pattern = f"{selected}/*" if selected else ""
+        pattern = f"{selected}/{self.only or '*'}" if selected else self.only
         error.message, error.hint = no_cluster(self._inputs, pattern)
         if self._fleet.repositories:
             error.hint += "\nfor the backups of all machines: hasteward get status --fleet"

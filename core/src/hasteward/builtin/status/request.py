@@ -60,7 +60,10 @@ class FleetRequest:
         """Read the repositories. Neither Kubernetes nor a database is asked."""
         fleet, evidence = self.fleet.survey(run)
         now = run.clock.now()
-        return StatusData(clusters=(), unlisted=(), time=now, fleet=fleet, reasons=reasons_of(evidence, now))
+        data = StatusData(clusters=(), unlisted=(), time=now, fleet=fleet, reasons=reasons_of(evidence, now))
+        if self.fleet.name and not fleet.clusters:
+            _report_unknown_cluster(run, self.fleet.name, data)
+        return data
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,14 +83,30 @@ class StatusRequest:
     machine: Callable[[], LocalMachine] | None = None
 
     def perform(self, run: Execution) -> StatusData:
+        """Assess all clusters, or the one that ``--cluster`` selects."""
+        machine = self.machine() if self.machine else None
+        if machine is None or not machine.only:
+            return self._survey(run, machine)
+        configured = machine.named.get(machine.only)
+        if configured is None:
+            data = self._survey(run, machine)
+            if not data.clusters:
+                _report_unknown_cluster(run, machine.only, data)
+            return data
+        if configured.via is not None:
+            return self.of_machine(run, machine)
+        # The config section says in which Kubernetes and namespace the cluster is.
+        located = replace(self, access=configured.access, namespace=configured.cluster.namespace)
+        return located._survey(run, machine)  # noqa: SLF001  an instance of this class
+
+    def _survey(self, run: Execution, machine: LocalMachine | None) -> StatusData:
         """Assess the clusters of Kubernetes and of this machine. An unreadable cluster stops no other.
 
         If Kubernetes cannot be read, that error is only raised if the machine has no clusters or jobs itself.
         """
-        machine = self.machine() if self.machine else None
         named = dict(machine.named) if machine else {}
         try:
-            data, evidence = self._survey_kubernetes(run)
+            data, evidence = self._survey_kubernetes(run, machine)
             if machine:
                 evidence += machine.evidence([item.subject for item in evidence])
         except HastewardError as error:
@@ -113,12 +132,16 @@ class StatusRequest:
         evidence = [*machine.evidence(None), *_interrupted_repairs_of_named(run, rows, machine.named)]
         return _complete_status(StatusData(rows, (), run.clock.now()), evidence)
 
-    def _survey_kubernetes(self, run: Execution) -> tuple[StatusData, list[Evidence]]:
+    def _survey_kubernetes(
+        self, run: Execution, machine: LocalMachine | None
+    ) -> tuple[StatusData, list[Evidence]]:
         """List and triage the clusters in Kubernetes. Return their rows, and the other evidence on them."""
         engines, without_discovery = self._engines(run)
         connect(run.kubernetes(self.access), self.namespace)
         search = Search(self.access, self.namespace, self.options)
         discovered, unread = search.all(run, engines)
+        if machine:
+            discovered = [(engine, item) for engine, item in discovered if machine.selects(item.cluster)]
         clusters = tuple(cluster for _, cluster in discovered)
         promises = read_promises(run, self.access, clusters)
         now = run.clock.now()
@@ -210,6 +233,19 @@ class StatusRequest:
         may_need_namespace = isinstance(unread, Forbidden) and not self.namespace
         hint = "give --namespace" if may_need_namespace else ""
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
+
+
+def _report_unknown_cluster(run: Execution, name: str, data: StatusData) -> None:
+    """Raise InvalidInput because no cluster matches ``--cluster``.
+
+    If something could not be read, the cluster may be there. Then only warn, so that the result shows the
+    cause; its exit status is not 0.
+    """
+    message = f"no cluster {name!r} was found"
+    if not any(reason.unread for reason in data.reasons):
+        hint = "hasteward get status --fleet" if data.fleet else "hasteward get status"
+        raise InvalidInput(message, hint=hint, code="cluster.not_found")
+    run.warn("cluster.not_found", message)
 
 
 def _interrupted_repairs_of_named(

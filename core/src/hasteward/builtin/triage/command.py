@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 DEEP = per_run(
     "deep",
     Kind.CHOICE,
-    "Also read members that do not answer, with read-only helper pods; `stop` may stop their servers for it.",
+    "Also examine members that do not answer, with read-only helper pods. `stop` may stop their servers to"
+    " read their files.",
     env=("HASTEWARD_DEEP",),
     default="no",
     choices=("no", "yes", "stop"),
@@ -44,28 +45,30 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Reads through the API and changes nothing. What could not be read is reported as not known, never as"
-    " unhealthy. Missing rights cause a warning. With --deep, it may create read-only helper pods on volumes"
-    " that no pod uses. With --deep=stop, it also stops servers that run but do not answer (never the"
-    " primary), reads their files, and starts them again; it shows a plan, takes the cluster's Lease, and"
-    " needs the rights of a repair. If the run dies in between, `hasteward undo` starts the server again."
-    " In an outage it prints one screen with the next step; --verbose prints all evidence and commands.",
+    "Changes nothing by default. A member that cannot be read is reported as unknown, never as unhealthy."
+    " During an outage, triage prints a summary and the next step, and --verbose adds all evidence. Exits"
+    " with status 20 if the cluster is unhealthy or its health is unknown.\n\n"
+    "--deep may start read-only helper pods on unused volumes. --deep=stop also stops unresponsive servers"
+    " (never the primary), reads their files, and starts them again. It shows a plan, takes the cluster's"
+    " Lease, and needs the same privileges as `repair`. If it is interrupted, `hasteward undo` starts the"
+    " servers again.",
     settings=(DEEP, *CLUSTER, *REPOSITORY),
     needs_repository=False,
     bare_cluster=True,
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the cluster does not exist",
-        ExitCode.DEPENDENCY: "the API cannot be reached, or rejects your credentials",
+        ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or rejects your credentials",
         ExitCode.UNHEALTHY: "the cluster is not healthy, or its health is unknown",
         ExitCode.REFUSED: "with --deep=stop: another run is active, or the cluster has changed meanwhile",
     },
     notes={
-        "instance": "Accepted; triage always looks at every member.",
-        "force": "Accepted; triage has nothing to override.",
-        "backups_path": "Not opened; the commands that triage suggests repeat it and its password's source.",
+        "instance": "Accepted, but has no effect: triage examines every member.",
+        "force": "Accepted, but has no effect on triage.",
+        "backups_path": "Repository to name in suggested commands. It is not opened.",
         "dry_run": "With --deep=stop: show which servers it would stop.",
     },
     data="hasteward.builtin.triage.request:TriageData",
     examples=("hasteward triage -c shop -n db", "hasteward triage -c shop -n db --deep"),
     ignores=GLOBAL_FLAGS,
+    essential=("cluster", "namespace", "engine", "context", "via", "deep"),
 )

@@ -33,24 +33,25 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Undoes the steps of a repair that was killed or has failed: fences, helper pods, paused reconciliation."
-    " After a step that cannot be undone, it refuses and names the command that finishes the repair. If no"
-    " repair is unfinished, it undoes the last restore: the replaced data becomes live again, and the"
-    " restored data is kept in its place. RUN is the id of an earlier run.",
+    "If a repair was interrupted or has failed, `undo` lifts its fences, deletes its helper pods and resumes"
+    " reconciliation. If the repair is past an irreversible step, `undo` refuses and prints the command that"
+    " finishes the repair.\n\n"
+    "Otherwise, `undo` reverts the last restore: the pre-restore copy becomes live again, and the restored"
+    " data is kept as a copy. To undo an earlier run, give its id as RUN.",
     settings=(YES, CONFIRM, OBJECT, *CLUSTER, *SHARE),
     exit_codes={
-        ExitCode.INVALID: "a value is invalid, or the unfinished repair is that of another run",
-        ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
-        ExitCode.REFUSED: "it cannot be undone any more, a fence protects data, it was not confirmed, or"
-        " another run is active",
+        ExitCode.INVALID: "a value is invalid, or the unfinished repair belongs to another run",
+        ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or a privilege is missing",
+        ExitCode.REFUSED: "the run can no longer be undone, a fence protects data, confirmation is missing,"
+        " or another run is active",
     },
     arguments=(Argument("run", required=False),),
     notes={
-        "instance": "Accepted; the journal names the member.",
-        "force": "Lift the fence of a repair although the operator may then overwrite data that is not"
-        " captured.",
+        "instance": "Accepted, but has no effect: the repair has recorded its member.",
+        "force": "Lift a repair's fence, even if the database's operator may then overwrite data that has no"
+        " backup.",
     },
     data="hasteward.builtin.undo.request:UndoData",
     examples=("hasteward undo -c shop -n db --dry-run", "hasteward undo -c shop -n db --yes"),
-    essential=("dry_run", "yes", "force"),
+    essential=("cluster", "namespace", "dry_run", "yes", "force"),
 )

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "verify",
-            "Test a snapshot: restore it into a scratch server, and compare.",
+            "Test a backup by restoring it into a scratch server.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Backup and restore",

@@ -29,19 +29,19 @@ SCRATCH_NAMESPACE = lasting(
 SCRATCH_IMAGE = lasting(
     "scratch_image",
     Kind.TEXT,
-    "Image of the scratch server; by default that of the cluster.",
+    "Image of the scratch server. Default: the cluster's image.",
     metavar="IMAGE",
 )
 SCRATCH_PULL_SECRET = lasting(
     "scratch_pull_secret",
     Kind.LIST,
-    "Secret in the scratch namespace with which the image is pulled; may be repeated.",
+    "Image pull Secret in the scratch namespace; may be repeated.",
     metavar="NAME",
 )
 SCRATCH_USER = lasting(
     "scratch_user",
     Kind.INTEGER,
-    "User that the pod of the scratch server runs as; by default that of the cluster's pods.",
+    "User id of the scratch server's pod. Default: the same as in the cluster's pods.",
     metavar="UID",
 )
 #: this setting has no variable, because that would also change what the Jobs of a policy verify
@@ -114,8 +114,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Restores the snapshot into an isolated scratch server, dumps it again, and compares. The source is not"
-    " touched. The verdict is stored next to the snapshot.",
+    "Restores the snapshot into a temporary, isolated server (the scratch server), dumps it again, and"
+    " compares the dumps. The live database is not touched. The result is stored in the repository.",
     settings=(
         SNAPSHOT,
         VERIFY_METHOD,
@@ -134,20 +134,29 @@ COMMAND = Command(
     ),
     exit_codes={
         **WORK_CODES,
-        ExitCode.DEPENDENCY: "it could not be tried, and there is no verdict: the error says what to provide",
+        ExitCode.DEPENDENCY: "the restore test could not run, and the error says what is missing",
         ExitCode.UNPROVEN: "the backup does not load, or the restored data differs from what was dumped",
     },
     notes={
         "instance": "Verify the diverged dump of this member.",
-        "database": "`latest` is the newest backup that holds this database.",
-        "exclude_database": "`latest` may be a backup without this database.",
-        "exclude_table_data": "`latest` may be a backup that was made with this pattern.",
+        "database": "Test the newest backup that contains this database.",
+        "exclude_database": "Let `latest` select a backup that excludes this database.",
+        "exclude_table_data": "Let `latest` select a backup that excludes the rows of these tables.",
     },
     needs_repository=lambda settings: settings.text(VERIFY_METHOD.name) == "dump",
     data="hasteward.builtin.verify.request:VerifyData",
     examples=(
-        "hasteward verify -c shop -n db --backups-path /backups",
-        "hasteward verify -c shop -n db --backups-path /backups --scratch-namespace drills",
+        "hasteward verify -c shop",
+        "hasteward verify -c shop -n db --scratch-namespace restore-tests",
     ),
     job=True,
+    essential=(
+        "cluster",
+        "namespace",
+        "backups_path",
+        "snapshot",
+        "programs",
+        "scratch_namespace",
+        "verify_method",
+    ),
 )

@@ -34,6 +34,9 @@ def require_all(command: Command, inputs: Inputs) -> None:
         what.append("the repository's password")
         ways.append(f"{settings.resolved(password.FILE).setting.ways} or RESTIC_PASSWORD")
     if len(what) > 1:
+        if "engine" in required and settings.text("engine"):
+            # This raises for an unknown engine, for which the missing settings would not help.
+            inputs.execution.plugins.engine(settings.text("engine"))
         raise InvalidInput(
             f"{', '.join(what[:-1])} and {what[-1]} are required",
             hint=f"give {'; '.join(ways)}",

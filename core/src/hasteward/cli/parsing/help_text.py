@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import re
 import textwrap
-from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.shared import BASIC, CLUSTER, DRY_RUN, REPOSITORY
@@ -20,12 +18,8 @@ if TYPE_CHECKING:
 
 #: like ``--help``, but it explains every option
 ALL = "--help-all"
-#: two screens
-_MAX_LINES = 48
-#: the columns of the terminal that the formatter leaves free
-_MARGIN = 2
-#: in the help of an option: all sentences but the first, and the variables
-_DETAILS = re.compile(r"(?<=\w\.) \S.*?(?=  \[|$)|(?<=\[)env: [\w, ]+(; )?")
+#: the environment variables in the help of an option
+_VARIABLES = re.compile(r"(?<=\[)env: [\w, ]+(; )?")
 _SHARED = {"cluster": CLUSTER, "repository": REPOSITORY, "output": BASIC}
 #: the note of an option that a command accepts without using it begins with this word
 _UNUSED = "Accepted"
@@ -43,8 +37,8 @@ def commands(formatter: Any, specs: Iterable[CommandSpec], clashes: Iterable[Bro
             formatter.write_dl([(spec.name.ljust(width), spec.help) for spec in section])
     formatter.write_paragraph()
     formatter.write_text(
-        "`hasteward COMMAND --help` shows its options, with examples. Each is taken from its flag, else from"
-        " its environment variable, else from the configuration file; `hasteward config show` shows which."
+        "`hasteward COMMAND --help` shows a command's main options, with examples. A flag overrides the"
+        " environment, which overrides the configuration file. `hasteward config show` prints the result."
     )
     for clash in clashes:
         formatter.write_text(f"warning: plugin {clash.name}: {clash.reason}")
@@ -74,50 +68,38 @@ class CommandHelp:
         self._write_statuses(formatter)
 
     def write(self, formatter: Any) -> None:
-        """Write the short help, which names every option and explains as many as fit on two screens.
-
-        Options are explained in full if all fit, otherwise in one sentence each. The exit statuses are left
-        out if the essential options need the room. Layouts are tried in turn; the last one written stays.
-        """
+        """Write the short help, which explains the essential options and only names the others."""
         own, shared = split(self.command, self.settings)
-        groups = {"command": own, "engines": self.of_engines, **shared}
-        by_name = {setting.name: setting for setting in (*own, *self.of_engines)}
-        essential_first = dict.fromkeys((*self.command.essential, *by_name))
-        ranked = [by_name[name] for name in essential_first if name in by_name]
-        start = len(formatter.buffer)
+        essential = self._essential_options(own)
+        self._write_options(formatter, "Options", essential, brief=True)
+        self._write_examples(formatter)
+        with formatter.section("More options"):
+            for subject, options in {"command": own, "engines": self.of_engines, **shared}.items():
+                if rest := [setting for setting in options if setting not in essential]:
+                    formatter.write(_flag_list(subject, rest, formatter.width))
+        formatter.write_paragraph()
+        formatter.write(f"All options and exit statuses: hasteward {self.name} {ALL}\n")
 
-        def rewrite(count: int, *, brief: bool = True, with_statuses: bool = True) -> int:
-            """Replace the page with a layout that explains `count` options, and return its height."""
-            del formatter.buffer[start:]
-            self._write_options(formatter, "Options", ranked[:count], brief=brief)
-            self._write_examples(formatter)
-            with formatter.section("More options"):
-                for subject, options in groups.items():
-                    if rest := [setting for setting in options if setting not in ranked[:count]]:
-                        formatter.write(_flag_list(subject, rest, formatter.width))
-            formatter.write_paragraph()
-            if with_statuses:
-                self._write_statuses(formatter)
-            formatter.write(f"All options and exit statuses: hasteward {self.name} {ALL}\n")
-            return _height(formatter)
-
-        max_explained = _MAX_LINES // 2
-        if len(ranked) <= max_explained and rewrite(len(ranked), brief=False) <= _MAX_LINES:
-            return
-        essential_count = len(by_name.keys() & self.command.essential)
-        statuses_fit = rewrite(essential_count) <= _MAX_LINES
-        rewrite_briefly = partial(rewrite, with_statuses=statuses_fit)
-        counts = range(1, min(len(ranked), max_explained) + 1)
-        largest_fitting_count = bisect(counts, _MAX_LINES, key=rewrite_briefly)
-        rewrite_briefly(largest_fitting_count)
+    def _essential_options(self, own: Sequence[Setting]) -> list[Setting]:
+        """Return the options that the command declares as essential, and then those that plugins do."""
+        options = {option.name: option for option in (*self.settings, *self.of_engines) if option.has_flag}
+        names = list(self.command.essential)
+        if not names:
+            names += ["cluster", "namespace"]
+            if self.command.needs_repository:
+                names.append("backups_path")
+            names += [option.name for option in self.of_engines if option.verbs == (self.name,)]
+            names += [option.name for option in own]
+        names += [option.name for option in options.values() if self.name in option.essential_for]
+        return [options[name] for name in dict.fromkeys(names) if name in options]
 
     def _write_options(
         self, formatter: Any, title: str, options: Iterable[Setting], *, brief: bool = False
     ) -> None:
-        """Write a section of options. `brief` keeps only the first sentence and the default of each."""
+        """Write a section of options. `brief` leaves out their environment variables."""
         rows = [self.records[setting.name] for setting in options]
         if brief:
-            rows = [(flags, _DETAILS.sub("", text).replace("  []", "")) for flags, text in rows]
+            rows = [(flags, _VARIABLES.sub("", text).replace("  []", "")) for flags, text in rows]
         if rows:
             with formatter.section(title):
                 formatter.write_dl(rows, col_max=22 if brief else 30)
@@ -131,13 +113,6 @@ class CommandHelp:
     def _write_statuses(self, formatter: Any) -> None:
         meanings = "; ".join(f"{code} {text}" for code, text in statuses(self.command))
         formatter.write_text(f"Exit status: {meanings}.")
-
-
-def _height(formatter: Any) -> int:
-    """Return the number of terminal rows written so far. A line that is too wide counts twice."""
-    lines = formatter.getvalue().splitlines()
-    too_wide = [line for line in lines if len(line) > formatter.width + _MARGIN]
-    return len(lines) + len(too_wide)
 
 
 def split(command: Command, settings: Sequence[Setting]) -> tuple[list[Setting], dict[str, list[Setting]]]:

@@ -16,9 +16,10 @@ from typing import Any, cast
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from hasteward.cli.catalog import Catalog, installed
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Argument, Command, PlainForm
 from hasteward.cli.parsing import help_text
+from hasteward.cli.parsing.completers import completer
 from hasteward.cli.parsing.corrections import correct_arguments, replace_options, unexpected_words
 from hasteward.cli.parsing.global_flags import LEADING, unused_flags
 from hasteward.cli.shared import BASIC, SHARED
@@ -32,6 +33,14 @@ UsageProblem = typer.TyperException
 #: set by the script that `hasteward completion` prints
 _COMPLETION = "_HASTEWARD_COMPLETE"
 _CONTEXT_SETTINGS = {"max_content_width": 100, "help_option_names": ["-h", "--help"]}
+#: flags that users of restic type, and their equivalents here
+_RESTIC_FLAGS = {
+    "-r": "--backups-path",
+    "--repo": "--backups-path",
+    "--repository": "--backups-path",
+    "--password-file": "--restic-password-file",
+    "--password-command": "--restic-password-command",
+}
 _ABOUT = "Triage, repair, backup and restore of database clusters."
 
 
@@ -80,7 +89,8 @@ def _merge_engine_options(engines: Mapping[str, Sequence[Setting]]) -> list[Sett
     merged = []
     for options in by_name.values():
         text = " ".join(f"{option.engine}: {option.help}" for option in options)
-        merged.append(replace(options[0], help=text))
+        essential_for = tuple(chain.from_iterable(option.essential_for for option in options))
+        merged.append(replace(options[0], help=text, essential_for=essential_for))
     return merged
 
 
@@ -121,7 +131,7 @@ def _option(setting: Setting, note: str = "", *, hidden: bool = False) -> _Decla
         hidden=hidden,
         metavar=None if is_boolean else (setting.metavar or "|".join(setting.choices) or "VALUE"),
         help=f"{text}  [{'; '.join(facts)}]" if facts else text,
-        autocompletion=_completer(setting),
+        autocompletion=completer(setting),
     )
     value_types: dict[Kind, type] = {Kind.BOOLEAN: bool, Kind.LIST: list[str]}
     return setting.name, value_types.get(setting.kind, str), option
@@ -135,7 +145,7 @@ def _argument(argument: Argument) -> _Declaration:
     positional = typer.Argument(
         ... if argument.required else None,
         metavar=word if argument.required else f"[{word}]",
-        autocompletion=_prefix_completer(lambda: argument.choices),
+        autocompletion=completer(argument),
     )
     return argument.name, list[str] if argument.several else str, positional
 
@@ -144,17 +154,6 @@ def _format_default(default: object) -> str:
     if default is True:
         return "yes"
     return str(int(default)) if isinstance(default, float) else str(default)
-
-
-def _prefix_completer(words: Callable[[], Sequence[str]]) -> Callable[[str], list[str]]:
-    """Return a function for shell completion that offers the words with the typed prefix."""
-    return lambda incomplete: [word for word in words() if word.startswith(incomplete)]
-
-
-def _completer(setting: Setting) -> Callable[[str], list[str]] | None:
-    if setting.name == "engine":
-        return _prefix_completer(lambda: sorted(installed().plugins().engines))
-    return _prefix_completer(lambda: setting.choices) if setting.choices else None
 
 
 class VerbCommand(TyperCommand):
@@ -370,8 +369,13 @@ class Group(TyperGroup):
 
 
 def unknown_option(option: str, command: str, plugins: Installed) -> str:
-    """Return an error text that names the commands which accept the option; "" if there are none."""
+    """Return an error text that names the right flag, or the commands that accept `option`; else ""."""
     catalog = Catalog(plugins)
+    if equivalent := _RESTIC_FLAGS.get(option):
+        settings = catalog.settings_of(command) if catalog.find(command) else LEADING
+        if any(setting.flag == equivalent for setting in settings):
+            return f"No such option: {option}. Did you mean {equivalent}?"
+        return f"No such option: {option}. {command!r} takes no repository"
     accepting = [
         name
         for name, verb in catalog.commands().items()

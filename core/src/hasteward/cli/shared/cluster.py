@@ -7,21 +7,22 @@ from hasteward.config.setting import Kind, Setting, lasting, per_run
 ENGINE = lasting(
     "engine",
     Kind.TEXT,
-    "Engine that owns the cluster; see `hasteward engines`. In Kubernetes it is found if it is not given.",
+    "Engine of the cluster, from `hasteward engines`. Detected automatically in Kubernetes.",
     short="-e",
     metavar="ENGINE",
 )
 NAME = lasting(
     "cluster",
     Kind.TEXT,
-    "Name of the cluster: of its custom resource, or of a [clusters.NAME] in the configuration file.",
+    "Name of the cluster in Kubernetes or in the configuration file.",
     short="-c",
     metavar="NAME",
+    completes="clusters",
 )
 NAMESPACE = lasting(
     "namespace",
     Kind.TEXT,
-    "Namespace of the cluster. Default: that of the kubeconfig's context; with --via, the host's name.",
+    "Namespace of the cluster. Default: the current namespace, or the host name with --via.",
     short="-n",
     metavar="NAME",
 )
@@ -31,9 +32,7 @@ ALL_NAMESPACES = per_run(
     "All namespaces, even if the environment or the configuration file sets one.",
     short="-A",
 )
-WATCH = per_run(
-    "watch", Kind.BOOLEAN, "Go on looking until interrupted, and print what has changed.", short="-w"
-)
+WATCH = per_run("watch", Kind.BOOLEAN, "Keep running, and print changes.", short="-w")
 INSTANCE = per_run(
     "instance",
     Kind.INTEGER,
@@ -50,15 +49,15 @@ ACCESS = (
 VIA = per_run(
     "via",
     Kind.TEXT,
-    "Command prefix to use instead of Kubernetes: '' for this host, 'docker exec -i"
-    " NAME', 'ssh HOST'. Only some engines support it.",
+    "Reach the database without Kubernetes, through this command prefix: '' (this host), 'ssh HOST' or"
+    " 'docker exec -i NAME'. Not all engines support it.",
     env=("HASTEWARD_VIA",),
     metavar="PREFIX",
 )
 CONTAINERS = lasting(
     "containers",
     Kind.COMMAND,
-    "Program whose labelled containers are clusters: docker, podman, 'ssh HOST docker'.",
+    "Command for finding labelled containers to back up: docker, podman or 'ssh HOST docker'.",
     has_flag=False,
 )
 FORCE = per_run(
@@ -69,16 +68,16 @@ FORCE = per_run(
     env=("HASTEWARD_FORCE",),
 )
 #: For `Command.settings`: ``--yes``, which confirms a plan that has `Plan.gives_up`.
-YES = per_run("yes", Kind.BOOLEAN, "Confirm what the plan replaces.", short="-y", env=("HASTEWARD_YES",))
+YES = per_run("yes", Kind.BOOLEAN, "Do not ask before replacing data.", short="-y", env=("HASTEWARD_YES",))
 CONFIRM = per_run(
     "confirm",
     Kind.TEXT,
-    "Confirm the plan that had this token in a dry run. If the plan has changed since, do nothing.",
+    "Confirm the plan with the token that --dry-run printed. If the plan has changed since, nothing is done.",
     metavar="TOKEN",
     form="[0-9a-f]{16}",
 )
 #: For `Command.settings`: ``--dry-run``, with which `approve` returns False.
-DRY_RUN = per_run("dry_run", Kind.BOOLEAN, "Check and plan like a real run, print the plan, change nothing.")
+DRY_RUN = per_run("dry_run", Kind.BOOLEAN, "Check and print the plan, but change nothing.")
 STALL_TIMEOUT = lasting(
     "stall_timeout",
     Kind.SECONDS,

@@ -13,13 +13,13 @@ BACKUP_HOOKS = (
     Setting(
         "before_backup",
         Kind.COMMAND,
-        "Program to run before each backup of a cluster; if it does not exit with 0, no backup is made.",
+        "Program to run before each backup of a cluster. If the program fails, no backup is made.",
         has_flag=False,
     ),
     Setting(
         "after_backup",
         Kind.COMMAND,
-        "Program to run after each backup of a cluster, however that has ended.",
+        "Program to run after each backup of a cluster, even a failed one.",
         has_flag=False,
     ),
 )

@@ -9,7 +9,7 @@ BASIC = (
     lasting(
         "output",
         Kind.CHOICE,
-        "Format of the answer on standard output.",
+        "Format of the result on standard output.",
         default="human",
         choices=("human", "wide", "json", "yaml", "jsonl", "prometheus"),
     ),
@@ -23,7 +23,7 @@ BASIC = (
     per_run(
         "report",
         Kind.TEXT,
-        "File to write the run report to: the JSON answer and every event, also when the run fails.",
+        "Write the result and all events to this file as JSON, even if the run fails.",
         env=("HASTEWARD_REPORT",),
         metavar="FILE",
         is_path=True,
@@ -44,7 +44,8 @@ BASIC = (
     per_run(
         "config",
         Kind.TEXT,
-        "Configuration file (TOML). Default: hasteward/config.toml below XDG_CONFIG_HOME, else below /etc.",
+        "Configuration file. Default: ~/.config/hasteward/config.toml (XDG_CONFIG_HOME), then"
+        " /etc/hasteward/config.toml.",
         env=("HASTEWARD_CONFIG",),
         metavar="FILE",
     ),

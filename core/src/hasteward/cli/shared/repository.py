@@ -10,9 +10,10 @@ REPOSITORY = (
     lasting(
         "backups_path",
         Kind.TEXT,
-        "Restic repository: a path, a URL, or kubernetes:NAME for a BackupRepository of the cluster.",
+        "Restic repository: a path, a URL, a configured name, or kubernetes:NAME for a BackupRepository.",
         metavar="PATH",
         is_path=True,
+        completes="repositories",
     ),
     Setting(
         "restic_password_file",
@@ -46,22 +47,22 @@ REPOSITORY = (
     lasting(
         "credentials_file",
         Kind.TEXT,
-        "File with the variables of the repository's backend (AWS_ACCESS_KEY_ID, RESTIC_REST_PASSWORD, ...),"
-        " one NAME=VALUE per line. They replace those of the environment.",
+        "File with the storage credentials (AWS_ACCESS_KEY_ID, RESTIC_REST_PASSWORD, ...), one NAME=VALUE"
+        " per line. They replace the credentials in the environment.",
         metavar="FILE",
         is_path=True,
     ),
     lasting(
         "credentials_command",
         Kind.COMMAND,
-        "Program that prints those variables, instead of a file.",
+        "Program that prints the storage credentials, one NAME=VALUE per line.",
         metavar="COMMAND",
     ),
     lasting("require_mount", Kind.BOOLEAN, "Refuse a local repository that is not on a mounted volume."),
     lasting(
         "restic_option",
         Kind.LIST,
-        "Extended option of restic, such as s3.storage-class=STANDARD_IA; may be given several times.",
+        "Extended option of restic, such as s3.storage-class=STANDARD_IA; may be repeated.",
         metavar="KEY=VALUE",
     ),
     *(
@@ -78,7 +79,7 @@ SELECTING = {name: f"Only backups of this {name}." for name in ("engine", "clust
 TYPE = per_run(
     "type",
     Kind.CHOICE,
-    "Type of snapshots.",
+    "Only snapshots of this type.",
     short="-t",
     default="all",
     choices=("backup", "diverged", "recovered", "all"),
@@ -86,7 +87,8 @@ TYPE = per_run(
 SNAPSHOT = per_run(
     "snapshot",
     Kind.TEXT,
-    "Snapshot id, `latest` (the newest proven one) or `latest-verified` (the newest verified one).",
+    "Snapshot id, `latest` (the newest proven backup) or `latest-verified` (the newest that passed a restore"
+    " test).",
     env=("HASTEWARD_SNAPSHOT",),
     default="latest",
     metavar="ID",

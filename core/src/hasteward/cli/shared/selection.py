@@ -8,15 +8,13 @@ from dataclasses import replace
 
 from hasteward.config.setting import Kind, per_run
 
-DATABASE = per_run("database", Kind.LIST, "Only this database; may be given several times.", metavar="NAME")
+DATABASE = per_run("database", Kind.LIST, "Only this database; may be repeated.", metavar="NAME")
 _EXCLUSIONS = (
-    per_run(
-        "exclude_database", Kind.LIST, "Leave out this database; may be given several times.", metavar="NAME"
-    ),
+    per_run("exclude_database", Kind.LIST, "Leave out this database; may be repeated.", metavar="NAME"),
     per_run(
         "exclude_table_data",
         Kind.LIST,
-        "Leave out the rows of the tables that match, such as 'audit_*'; may be given several times.",
+        "Leave out the rows of the tables that match, such as 'audit_*'; may be repeated.",
         metavar="PATTERN",
     ),
 )
@@ -26,14 +24,19 @@ SELECTION = (DATABASE, *_EXCLUSIONS)
 PART = (DATABASE, *(replace(setting, has_flag=False) for setting in _EXCLUSIONS))
 #: for commands that leave the other clusters of a server alone
 SHARE = (
-    replace(DATABASE, help="A database of the cluster, if it shares its server; may be given several times."),
-    replace(_EXCLUSIONS[0], help="A database of another cluster on the server; may be given several times."),
+    replace(
+        DATABASE, help="If clusters share a server: a database that belongs to this cluster; may be repeated."
+    ),
+    replace(
+        _EXCLUSIONS[0],
+        help="If clusters share a server: a database that belongs to another cluster; may be repeated.",
+    ),
 )
 MAY_SHRINK = per_run(
     "may_shrink",
     Kind.LIST,
-    "Raise no alert when the database, the path, or the file or folder at the top of a path that matches"
-    " shrinks, such as 'test_*'; may be given several times. It is still backed up.",
+    "Do not alert when matching data shrinks. The pattern, such as 'test_*', matches databases, paths, and"
+    " top-level files or directories. They are still backed up. May be repeated.",
     metavar="PATTERN",
 )
 TABLE = per_run(

@@ -29,7 +29,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "get containers",
-            "List the containers that are backed up, those that have gone, and databases without a label.",
+            "List containers, and show which of them are backed up.",
             f"{__name__}.command:COMMAND",
             section="Look around",
             suggest_for=("containers", "get container"),

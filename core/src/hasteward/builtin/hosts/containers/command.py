@@ -59,11 +59,12 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Needs the setting `containers`. A container with the label clinic.hasteward.prplanit.com/policy is a"
-    " cluster: -c NAME means it in every command, and jobs include it.",
+    "Needs the setting `containers`. A container with the label clinic.hasteward.prplanit.com/policy counts"
+    " as a cluster: you can select it with -c, and jobs include it. The list also shows containers that have"
+    " disappeared, and database containers without the label.",
     settings=(CONTAINERS,),
     exit_codes={
-        ExitCode.INVALID: "the setting is missing",
+        ExitCode.INVALID: "the setting `containers` is missing",
         ExitCode.DEPENDENCY: "the containers cannot be listed",
         ExitCode.UNHEALTHY: "a labelled container cannot be backed up",
     },

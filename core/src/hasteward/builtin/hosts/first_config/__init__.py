@@ -27,7 +27,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "config init",
-            "Find this machine's databases; write a configuration, a password and the repository.",
+            "Find this machine's databases, and set up their backups.",
             f"{__name__}.command:COMMAND",
             section="Unattended",
         ),

@@ -13,22 +13,22 @@ from hasteward.domain.errors import ExitCode
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-DIRECTORY = per_run(
-    "directory", Kind.LIST, "Back up this directory too; may be given several times.", metavar="DIR"
+DIRECTORY = per_run("directory", Kind.LIST, "Back up this directory too; may be repeated.", metavar="DIR")
+MAIL_TO = per_run(
+    "mail_to", Kind.TEXT, "Send failure notifications to this email address.", metavar="ADDRESS"
 )
-MAIL_TO = per_run("mail_to", Kind.TEXT, "Mail failures to this address.", metavar="ADDRESS")
 MAIL_SERVER = per_run(
     "mail_server",
     Kind.TEXT,
-    "SMTP server that takes the mail without a login.",
+    "SMTP server that accepts mail without a login.",
     default="localhost:25",
     metavar="HOST:PORT",
 )
 FROM_HOST = per_run(
     "from_host",
     Kind.TEXT,
-    "Take the configuration of this host from its backups, and print the restores. Alone, it prepares a copy"
-    " without jobs.",
+    "Recover the configuration of the named host from its backups, and print the restore commands. Without"
+    " --original-is-gone, the jobs are left out.",
     metavar="HOST",
 )
 
@@ -42,11 +42,12 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Writes /etc/hasteward/config.toml for root, ~/.config/hasteward/config.toml for other users, or the file"
-    " of --config. It lists the database servers that are running, with jobs that back up, verify, prune and"
-    " check every night. If no password is given, a new one is written beside the file. A repository that"
-    " exists is used as it is; if it has backups, their hosts are offered. Only with --from-host is an"
-    " existing file replaced, and it is kept under another name.",
+    "Writes a configuration file with the running database servers, and with nightly backup, verify, prune"
+    " and check jobs. The file is /etc/hasteward/config.toml for root and ~/.config/hasteward/config.toml"
+    " for other users, unless you give --config. Only --from-host replaces an existing file, and keeps the"
+    " old file under another name.\n\n"
+    "If you give no password, a new one is saved next to the file. The repository is created if it does not"
+    " exist. If it already has backups, hasteward lists the hosts that you can recover.",
     settings=(
         DIRECTORY,
         MAIL_TO,
@@ -63,12 +64,12 @@ COMMAND = Command(
         ExitCode.NO_REPOSITORY: "with --from-host: there is no repository",
         ExitCode.REFUSED: "the configuration of another host was not confirmed",
         ExitCode.INVALID: "a value is invalid, the file exists, or nothing was found to back up",
-        ExitCode.PARTIAL: "all was written, but a cluster cannot be backed up or restored yet",
+        ExitCode.PARTIAL: "the configuration was written, but a cluster cannot be backed up or restored yet",
     },
     notes={
         "dry_run": "Print the file, and change nothing.",
-        "original_is_gone": "Confirm that the host is gone for good. This machine takes its place: its"
-        " backups go on here, and its events, jobs and subscriptions run after the restores.",
+        "original_is_gone": "Confirm that this machine permanently replaces the --from-host. It continues"
+        " that host's backups, and restored database events, jobs and subscriptions are enabled.",
         "yes": "Agree to the hooks and commands in the other host's configuration.",
     },
     data="hasteward.builtin.hosts.first_config.request:FirstConfigData",
@@ -77,5 +78,15 @@ COMMAND = Command(
     examples=(
         "hasteward config init --backups-path /backups --directory /srv/www --mail-to admin@example.org",
         "hasteward config init --backups-path /backups --from-host web1 --original-is-gone --dry-run",
+    ),
+    essential=(
+        "backups_path",
+        "restic_password_file",
+        "credentials_file",
+        "directory",
+        "mail_to",
+        "from_host",
+        "original_is_gone",
+        "dry_run",
     ),
 )

@@ -21,19 +21,21 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "For machines without the operator; a timer calls it with --due. Jobs are the [jobs.NAME] tables of the"
-    " configuration file, and run in that order, the clusters of each side by side. What fails does not stop"
-    " the rest.",
+    "Runs all [jobs.NAME] sections in the order of the file, or only the jobs that you name. Each job works"
+    " on its clusters in parallel. A failure does not stop the other clusters or jobs. To run jobs on their"
+    " schedules, use `hasteward timer install`.",
     settings=(ONLY, DUE, FAILED, PARALLEL, QUIET, *TIMING, DRY_RUN),
-    arguments=(Argument("name", required=False, several=True),),
+    arguments=(Argument("name", required=False, several=True, completes="jobs"),),
     exit_codes={
         ExitCode.INVALID: "the configuration file is invalid or has no jobs; no job was started",
-        ExitCode.PARTIAL: "a job did not end with 0",
-        ExitCode.REFUSED: "a hook refused the run, or another run does all its jobs; no job was started",
+        ExitCode.PARTIAL: "a job exited with a status other than 0",
+        ExitCode.REFUSED: "no job was started, because a hook refused or another run is already running"
+        " these jobs",
     },
     notes={"dry_run": "Check and plan every job, print the plans, change nothing."},
     data="hasteward.builtin.hosts.jobs.results:JobsData",
     metrics="hasteward.builtin.hosts.jobs.text:metrics",
     examples=("hasteward run backup prune --dry-run", "hasteward run --due --quiet"),
     may_idle=True,
+    essential=("due", "failed", "parallel", "dry_run", "config"),
 )

@@ -117,8 +117,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "For each cluster and repository: how the job last ended for this user on this machine, and when `run"
-    " --due` or `serve --local` starts it next.",
+    "For each job, cluster and repository, shows the last result and the next scheduled run. Only runs by"
+    " this user on this machine are known.",
     settings=TIMING,
     exit_codes={ExitCode.INVALID: "the configuration file is invalid"},
     data=ScheduledJobs,

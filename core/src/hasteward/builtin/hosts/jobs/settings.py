@@ -7,13 +7,16 @@ from hasteward.config.setting import Kind, Setting, lasting, per_run
 #: the schedule of a job that only runs by hand
 NEVER = "never"
 
-ONLY = Setting("only", Kind.LIST, "Only the jobs with these names.", metavar="NAME...", in_file=False)
+ONLY = Setting(
+    "only", Kind.LIST, "Only the jobs with these names.", metavar="NAME...", in_file=False, completes="jobs"
+)
 DUE = per_run(
     "due",
     Kind.BOOLEAN,
-    "Only what is due by its schedule, or to be retried. Nothing while another run of the file is at work.",
+    "Run only jobs that are due or need a retry. Do nothing while another run uses the same configuration"
+    " file.",
 )
-FAILED = per_run("failed", Kind.BOOLEAN, "Only what failed the last time.")
+FAILED = per_run("failed", Kind.BOOLEAN, "Run only the jobs that failed last time.")
 QUIET = per_run("quiet", Kind.BOOLEAN, "Print only failures and gaps. `get runs` has the log.", short="-q")
 PARALLEL = lasting(
     "parallel",
@@ -26,7 +29,7 @@ TIMING = (
     lasting(
         "default_schedule",
         Kind.TEXT,
-        "Schedule of the jobs that have none, as five fields of cron.",
+        "Cron schedule for jobs that have no `schedule`.",
         # between 23:00 and 04:00 some time zone skips an hour when summer time begins
         default="30 4 * * *",
         has_flag=False,
@@ -34,7 +37,7 @@ TIMING = (
     lasting(
         "time_zone",
         Kind.TEXT,
-        "Time zone of the schedules of jobs, such as Europe/Berlin; by default that of this machine.",
+        "Time zone of job schedules, such as Europe/Berlin. Default: this machine's zone.",
         has_flag=False,
     ),
 )
@@ -42,13 +45,15 @@ TIMING = (
 JOB_SETTINGS = {
     setting.name: setting
     for setting in (
-        Setting("schedule", Kind.TEXT, "When it is due."),
+        Setting("schedule", Kind.TEXT, "Cron schedule of the job."),
         Setting("all_clusters", Kind.BOOLEAN, "Work on the backups of all machines in the repository."),
-        Setting("timeout", Kind.SECONDS, "Seconds after which it is stopped for a cluster."),
-        Setting("parallel", Kind.INTEGER, "Maximum number of its clusters at the same time."),
-        Setting("pre_hook", Kind.COMMAND, "Program to run before it."),
-        Setting("error_hook", Kind.COMMAND, "Program to run after it, if it has failed for a cluster."),
-        Setting("post_hook", Kind.COMMAND, "Program to run after it."),
-        Setting("hook_timeout", Kind.SECONDS, "Seconds after which one of these programs is killed."),
+        Setting("timeout", Kind.SECONDS, "Seconds after which the job's work on one cluster is stopped."),
+        Setting(
+            "parallel", Kind.INTEGER, "Maximum number of clusters that the job works on at the same time."
+        ),
+        Setting("pre_hook", Kind.COMMAND, "Program to run before the job."),
+        Setting("error_hook", Kind.COMMAND, "Program to run after the job, if it failed for any cluster."),
+        Setting("post_hook", Kind.COMMAND, "Program to run after the job."),
+        Setting("hook_timeout", Kind.SECONDS, "Seconds after which a hook of the job is killed."),
     )
 }

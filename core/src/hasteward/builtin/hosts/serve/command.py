@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
 LOCAL = per_run(
-    "local", Kind.BOOLEAN, "Run the jobs of the configuration file when they are due, and no BackupPolicies."
+    "local",
+    Kind.BOOLEAN,
+    "Run the jobs of the configuration file on their schedules, instead of BackupPolicies.",
 )
 
 
@@ -36,8 +38,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "With --local it needs no Kubernetes: it reads the configuration file every minute and runs its jobs, and"
-    " serves metrics only if --metrics-port is given.",
+    "With --local, hasteward needs no Kubernetes. It reads the configuration file every minute and runs the"
+    " jobs that are due. It then serves metrics only if you give --metrics-port.",
     settings=(LOCAL, METRICS_PORT),
     data="hasteward.app.output.results:ServeData",
     examples=("hasteward serve --local --metrics-port 9842",),

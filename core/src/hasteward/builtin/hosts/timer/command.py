@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 SCHEDULER = per_run(
     "scheduler",
     Kind.CHOICE,
-    "What starts the jobs; by default systemd if it is running, else cron.",
+    "Scheduler to use. Default: systemd if it is running, otherwise cron.",
     choices=("systemd", "cron"),
 )
 #: these say where programs, our restic, our state and the clusters are; none holds a secret
@@ -124,19 +124,20 @@ def _remove_work(inputs: Inputs) -> Work:
 
 INSTALL = Command(
     _install_work,
-    "The timer starts `hasteward run --due --quiet` every five minutes, so the schedules stay in the"
-    " configuration file, and what was missed during a downtime is made up for. Root gets units in"
-    " /etc/systemd/system, or /etc/cron.d/hasteward; other users get user units, or a line in their crontab."
-    " If hasteward cannot start or is killed, a shell script tells `notify` and `ping_url`.",
+    "The timer runs `hasteward run --due --quiet` every five minutes. The schedules stay in the"
+    " configuration file, and jobs missed during downtime run afterwards. For root, the command writes units"
+    " to /etc/systemd/system, or /etc/cron.d/hasteward. Other users get user units or a crontab entry. If"
+    " hasteward cannot start or is killed, a shell script sends an alert to `notify` and `ping_url`.",
     settings=(SCHEDULER, DRY_RUN, FORCE),
     exit_codes={
         ExitCode.INVALID: "the configuration file is missing or invalid",
         ExitCode.DEPENDENCY: "restic is missing, or neither systemd nor cron is running",
-        ExitCode.UNHEALTHY: "it is installed, but would not start",
-        ExitCode.REFUSED: "another timer is in its place, or others than root can change what root would run",
+        ExitCode.UNHEALTHY: "the timer is installed, but would not start",
+        ExitCode.REFUSED: "another timer is already installed, or other users can modify files that root"
+        " would run",
     },
     notes={
-        "dry_run": "Print the units or the line, and change nothing.",
+        "dry_run": "Print the systemd units or the cron entry, and change nothing.",
         "force": f"{_FOREIGN} Let root run what other users can change.",
     },
     data=_DATA,
@@ -152,7 +153,7 @@ STATUS = Command(
 )
 REMOVE = Command(
     _remove_work,
-    "A job that is running goes on. The configuration and the backups stay.",
+    "A running job is not stopped. The configuration and the backups are kept.",
     settings=(DRY_RUN, FORCE),
     exit_codes={ExitCode.REFUSED: "hasteward has not written this timer"},
     notes={"force": _FOREIGN},

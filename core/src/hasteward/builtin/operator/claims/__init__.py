@@ -22,7 +22,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "worker",
-            "Carry out a workstation's command in a Job that mounts a claim.",
+            "Internal: run a command in a Job that mounts a repository's PVC.",
             f"{__name__}.command:COMMAND",
             section="Unattended",
         ),

@@ -39,11 +39,11 @@ def _work(_inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "You do not start it yourself: a command whose repository is on a PersistentVolumeClaim creates such a"
-    " Job, and follows it. If that command is killed, the worker finishes what was confirmed, prints the"
-    " result, and ends with its exit status.",
+    "Do not run this command yourself. If a repository is on a PVC, hasteward on your workstation starts a"
+    " worker Job and follows its output. If the workstation disconnects, the worker finishes the work that"
+    " you confirmed, prints the result, and exits with its status.",
     exit_codes={
-        ExitCode.INVALID: "it was not started by such a Job",
+        ExitCode.INVALID: "the command was not started by a worker Job",
         ExitCode.DEPENDENCY: "no workstation has connected",
     },
     data="hasteward.builtin.operator.claims.worker:WorkerData",

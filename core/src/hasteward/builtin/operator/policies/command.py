@@ -25,12 +25,11 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Lists the BackupPolicy objects and the number of their clusters. Invalid values are listed below,"
-    " including those in annotations of the clusters.",
+    "Also reports invalid values in BackupPolicies and in the annotations of their clusters.",
     settings=(NAMESPACE, ALL_NAMESPACES, WATCH, *ACCESS),
     exit_codes={
-        ExitCode.INVALID: "a value is invalid, or the definition of BackupPolicy is not installed",
-        ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
+        ExitCode.INVALID: "a value is invalid, or the BackupPolicy CRD is not installed",
+        ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or a privilege is missing",
     },
     notes={"namespace": "Only count the clusters of this namespace. Policies have no namespace."},
     data="hasteward.builtin.operator.policies.request:PoliciesData",
