@@ -141,6 +141,7 @@ COMMAND = Command(
     settings=(ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
     exit_codes={ExitCode.DEPENDENCY: "something is missing"},
     needs_repository=False,
+    essential=("cluster", "namespace", "backups_path", "config"),
     needs_cluster=False,
     notes={"cluster": "Check only this cluster."},
     data="hasteward.builtin.doctor.request:DoctorData",
