@@ -81,8 +81,8 @@ spec:
                   minLength: 1
                   pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                 snapshot:
-                  description: Snapshot id, `latest` (the newest proven one) or `latest-verified` (the newest verified
-                    one).
+                  description: Snapshot id, `latest` (the newest proven backup) or `latest-verified` (the newest
+                    that passed a restore test).
                   type: string
                   default: latest
                   maxLength: 600
@@ -122,8 +122,8 @@ spec:
                   maxLength: 600
                   pattern: ^([^\x00-\x1f\x7f]+)?$
                 skipBroken:
-                  description: Go on without the indexes, constraints and views that cannot be created, and list
-                    them. No safety check is overridden.
+                  description: Skip and list the indexes, constraints and views that cannot be created. No safety
+                    check is overridden.
                   type: boolean
                   default: false
                 undo:
