@@ -203,7 +203,7 @@ def test_it_acts_by_objects_and_shows_what_the_operator_publishes(lab: Lab, cons
     console.clusters(lambda found: found[key]["health"]["state"] != "healthy")
     page = console.page(f"/cluster?name={key}")
     assert "hasteward repair --engine cnpg --namespace db --cluster pg --dry-run" in page
-    assert "Its place is not known" in page
+    assert "Position unknown" in page
     assert console.call("POST", "/api/v1/plans/repair", json={"cluster": key}).status_code == 404
 
     calls = [one for one in lab.audit() if one["user"].endswith(":hasteward-console")]

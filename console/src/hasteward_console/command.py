@@ -48,11 +48,11 @@ SETTINGS = (
         "ROLE:PATTERN",
         (),
     ),
-    _setting("refresh", hw.Kind.SECONDS, "Seconds between two readings of all clusters.", "SECONDS", 300.0),
+    _setting("refresh", hw.Kind.SECONDS, "Seconds between refreshes of all clusters.", "SECONDS", 300.0),
     hw.Setting(
         "published",
         hw.Kind.BOOLEAN,
-        "Show what the operator has published, and act by creating its objects. Needs no right to exec and"
+        "Show what the operator has published, and act by creating its objects. Needs no exec privilege and"
         " no password.",
         default=False,
         in_file=False,
@@ -81,14 +81,14 @@ class Serve:
 COMMAND = hw.Command(
     lambda inputs: hw.Work(Serve(inputs), lambda _data, _paint: ()),
     "Prints the address to open. Without --tokens-file and --proxy, the address contains a token that is"
-    " valid until the console ends. Clusters and repositories come from the configuration file, the variables"
-    " and Kubernetes, as for every command in the same shell. Runs that it has started go on when it ends.",
+    " valid until the console stops. Clusters and repositories come from the configuration file, variables"
+    " and Kubernetes, as for every command in the same shell. Runs continue after the console stops.",
     settings=(*SETTINGS, _SHARED["namespace"], *_ACCESS),
     exit_codes={
         hw.ExitCode.INVALID: "a value is invalid, or nobody could log in",
         hw.ExitCode.DEPENDENCY: "the port is in use",
     },
-    notes={"namespace": "Of the clusters in Kubernetes, only those of this namespace."},
+    notes={"namespace": "In Kubernetes, show only the clusters of this namespace."},
     examples=(
         "hasteward console",
         "hasteward console --tokens-file /etc/hasteward/tokens --public-url https://backups.example.org",

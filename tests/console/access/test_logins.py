@@ -42,10 +42,10 @@ def test_a_mistake_is_named_by_its_line_and_not_quoted(tmp_path: Path, text: str
 @pytest.mark.parametrize(
     ("addresses", "users", "cause"),
     [
-        (["127.0.0.1"], [], "need each other"),
-        ([], ["view:*"], "need each other"),
+        (["127.0.0.1"], [], "must be given together"),
+        ([], ["view:*"], "must be given together"),
         (["proxy.example.org"], ["view:*"], "IPv4 or IPv6 network"),
-        (["0.0.0.0/0"], ["view:*"], "anybody could be anybody"),
+        (["0.0.0.0/0"], ["view:*"], "anyone could log in as any user"),
         (["127.0.0.1"], ["admin:*"], "is not view:PATTERN or operate:PATTERN"),
     ],
 )

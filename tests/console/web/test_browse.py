@@ -108,6 +108,7 @@ def test_only_the_entry_is_restored(
         file.write_text("newer")
 
     plan = console.plan("restore", cluster="wiki", entry=entry_name([str(machine.data(0) / entry)]))
+    assert plan["givesUp"]
     assert "<img src=x" not in console.page(f"/plans/{plan['id']}")
     run = console.carry_out(plan)["run"]
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Page, expect, sync_playwright
+from playwright.sync_api import Locator, Page, expect, sync_playwright
 
 from hasteward_lab.demo import console as demo
 
@@ -86,7 +86,7 @@ def inspect(page: Page) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= viewport["width"]
 
 
-def carry_out(page: Page, name: str = "") -> None:
+def carry_out(page: Page, name: str = "", state: str = "Done") -> None:
     """On the page of a plan, confirm it and wait for the end of its run."""
     page.wait_for_url("**/plans/*")
     if name:
@@ -94,7 +94,7 @@ def carry_out(page: Page, name: str = "") -> None:
     page.get_by_role("button", name="Start the").click()
     # the state can read "Done" before the page reloads itself, which would abort the next navigation
     expect(page.locator("#log:not([data-stream])")).to_have_count(1)
-    assert page.locator("#state").inner_text() == "Done", page.locator("main").inner_text()
+    assert page.locator("#state").inner_text() == state, page.locator("main").inner_text()
 
 
 @pytest.mark.long
@@ -213,7 +213,10 @@ def test_a_deleted_file_comes_back_from_an_earlier_backup(page: Page, fleet: dem
     expect(page.locator(".entries bdi")).to_have_text([newer.name])
     page.get_by_role("link", name="Earlier backup").click()
     restore_by_clicks(page, file.name)
+    expect(page.locator(".restores li")).to_have_text([str(file)])
+    expect(page.locator(".replaces")).to_have_count(0)
     carry_out(page, "wiki")
+    expect(page.locator(".result div", has_text="Restored").locator("dd")).to_have_text([str(file)])
     assert (file.read_text(), newer.exists()) == (before, True)
 
     page.get_by_role("button", name="Undo this restore").click()
@@ -293,7 +296,7 @@ def test_a_restore_that_is_cancelled_while_it_loads_leaves_the_live_data(
 @pytest.mark.long
 def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fleet: demo.Fleet) -> None:
     page.goto("/restore?source=billing")
-    page.get_by_label("Into the cluster").select_option("shop")
+    page.get_by_label("Target cluster").select_option("shop")
     page.get_by_label("Only this database").fill("app")
     page.get_by_label("Under a new name").fill("<b>copy</b>")
     page.get_by_role("button", name="Show the plan").click()
@@ -368,6 +371,70 @@ def test_the_rows_of_a_branch_that_was_given_up_are_compared(page: Page, fleet: 
     assert "Compared the branch of member 2" in result
     assert "It inserts 1 row," in result
     inspect(page)
+
+
+def back_up(fleet: demo.Fleet, cluster: str) -> None:
+    argv = ["hasteward", "backup", "-c", cluster]
+    subprocess.run(argv, env=without_settings(**fleet.environment), check=True)
+
+
+def open_alert(page: Page, cluster: str) -> Locator:
+    """Make a backup that has shrunk, and return its alert."""
+    page.goto(f"/cluster?name={cluster}")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page, state="Saved with a gap")
+    page.get_by_role("link", name="Show the cluster").click()
+    inspect(page)
+    return page.locator("#health .notice", has_text="has shrunk")
+
+
+@pytest.mark.long
+def test_an_alert_restores_lost_databases_and_tables_and_keeps_newer_rows(
+    page: Page, fleet: demo.Fleet, tmp_path: Path
+) -> None:
+    rows = "AS SELECT n, md5(n::text) FROM generate_series(1, 30000) n"
+    sql(fleet, "CREATE DATABASE crm")
+    sql(fleet, f"CREATE TABLE leads {rows}", "crm")
+    sql(fleet, f'CREATE TABLE "Odd, <b>" {rows}; CREATE TABLE events {rows}')
+    for _ in range(3):
+        back_up(fleet, "shop")
+    sql(fleet, "DROP DATABASE crm")
+    sql(fleet, 'DROP TABLE "Odd, <b>"; TRUNCATE events')
+    alert = open_alert(page, "shop")
+    sql(fleet, "INSERT INTO events VALUES (0, 'newer')")
+    page.screenshot(path=tmp_path / "alert.png")
+    buttons = alert.get_by_role("button").all_inner_texts()[:4]
+    assert buttons == [
+        "Restore database crm",
+        "Restore table public.Odd, <b> in app",
+        "Restore a copy of table public.events in app",
+        "Accept this gap",
+    ]
+
+    for button in buttons[:3]:
+        alert.get_by_role("button", name=button).click()
+        carry_out(page)
+        page.get_by_role("link", name="Show the cluster").click()
+        settled(page)
+
+    copy = sql(fleet, "SELECT tablename FROM pg_tables WHERE tablename ~ '^events_'")
+    counts = [len(sql(fleet, f"TABLE {table}").splitlines()) for table in ('"Odd, <b>"', copy, "events")]
+    assert counts == [30000, 30000, 1]
+    assert sql(fleet, "SELECT count(*) FROM leads", "crm") == "30000"
+    alert.get_by_role("button", name=buttons[0]).click()
+    expect(page.locator(".replaces")).to_contain_text("will no longer be live")
+
+
+@pytest.mark.long
+def test_a_run_has_failed_only_on_the_page_of_the_cluster_that_failed(page: Page, fleet: demo.Fleet) -> None:
+    wiki = Path(fleet.environment["HASTEWARD_CONFIG"]).with_name("wiki")
+    moved = wiki.rename(wiki.with_name("moved"))
+    subprocess.run(["hasteward", "run", "backup"], env=without_settings(**fleet.environment), check=False)
+    moved.rename(wiki)
+
+    for cluster, state in (("wiki", "Failed"), ("shop", "Done")):
+        page.goto(f"/cluster?name={cluster}")
+        assert page.locator("#schedule .state").first.inner_text() == state
 
 
 @pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])

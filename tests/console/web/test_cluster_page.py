@@ -82,7 +82,7 @@ def test_clicks_cancel_a_scheduled_run_accept_a_gap_and_discard_kept_data(machin
             page.keyboard.press("Enter")
             expect(page.locator(".result dt")).to_have_text(result)
             page.get_by_role("link", name="Show the cluster").click()
-        expect(page.locator("#kept")).to_contain_text("No restore has kept anything")
+        expect(page.locator("#kept")).to_contain_text("There are no pre-restore copies")
         expect(page.locator("#health .notice")).to_have_count(0)
 
         with held(machine, "run", "--due") as process:

@@ -69,8 +69,8 @@ def test_it_is_not_offered_where_the_engine_cannot_recover(console: Console, nam
     [
         ("", "UTC", "no point in time was given"),
         ("noonish", "UTC", "is not a time"),
-        ("00:00", "Berlin", "is no time zone"),
-        ("00:00", "../UTC", "is no time zone"),
+        ("00:00", "Berlin", "is not a time zone"),
+        ("00:00", "../UTC", "is not a time zone"),
         ("2025-10-26 02:30", "Europe/Berlin", "occurs twice"),
         ("2025-01-01 02:30", "Europe/Berlin", "the nearest backup is"),
     ],

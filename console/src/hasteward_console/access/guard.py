@@ -162,7 +162,7 @@ def _require_role(request: Request, user: User) -> None:
 async def _read_body(request: Request) -> bytes:
     """Return the whole request body. Raise Denied if it is too large or arrives too slowly."""
     too_large = Denied(
-        HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "console.too_large", f"a body may have {BODY_BYTES} bytes"
+        HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "console.too_large", f"the body exceeds {BODY_BYTES} bytes"
     )
     if int(request.headers.get("content-length", 0)) > BODY_BYTES:
         raise too_large

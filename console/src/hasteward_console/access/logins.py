@@ -76,7 +76,9 @@ def read_tokens(path: Path) -> dict[bytes, User]:
                     make = "make one with: head -c 24 /dev/urandom | base64"
                     raise _invalid(f"{where}: a token needs at least 24 ASCII characters", make)
                 if digest(token) in users:
-                    raise _invalid(f"{where}: an earlier line has the same token", "give each its own")
+                    raise _invalid(
+                        f"{where}: an earlier line has the same token", "give each user a different token"
+                    )
                 users[digest(token)] = User(name, Role(role))
             case _:
                 raise _invalid(f"{where} is not a login", form)
@@ -118,13 +120,13 @@ class Proxy:
         """Build the proxy from --proxy, --proxy-header and --proxy-user, or raise InvalidInput."""
         example = "give --proxy 127.0.0.1 --proxy-user 'view:*@example.org'"
         if not addresses or not users:
-            raise _invalid("--proxy and --proxy-user need each other", example)
+            raise _invalid("--proxy and --proxy-user must be given together", example)
         try:
             networks = tuple(ip_network(address) for address in addresses)
         except ValueError as error:
             raise _invalid(f"--proxy: {error}", example) from None
         if any(network.prefixlen == 0 for network in networks):
-            raise _invalid("--proxy names every address, so anybody could be anybody", example)
+            raise _invalid("--proxy matches every address, so anyone could log in as any user", example)
         if wrong := [rule for rule in users if not re.fullmatch(r"(view|operate):.+", rule)]:
             raise _invalid(f"--proxy-user {wrong[0]!r} is not view:PATTERN or operate:PATTERN", example)
         pairs = (rule.split(":", 1) for rule in users)

@@ -47,7 +47,7 @@ _DESCRIPTIONS = {
     "from_cluster": "Restore a backup of the cluster with this key.",
     "zone": "The time zone of an `at` that names none, such as Europe/Berlin. Default: UTC.",
     "before": "Restore the moment just before this transaction of `hasteward get changes`.",
-    "name": "A name or a run, from `/api/v1/kept`. Default: all that is kept.",
+    "name": "A name or a run, from `/api/v1/kept`. Default: all pre-restore copies.",
     "entry": "A database, table, directory or file of the snapshot: the words of its `place` in `/api/v1/ls`,"
     " each percent-encoded, joined by commas. For example `shop,public.orders` or `/srv/www/a%2Cb.txt`.",
     "run": "The id of the run to undo. Default: the last restore.",
@@ -73,12 +73,16 @@ _TEXT_PATTERN = r"^[^\x00-\x1f\x7f]+$"
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """A validated request for an action. `values` are keyed by the names of the command's settings."""
+    """A validated request for an action. `values` are keyed by the names of the command's settings.
+
+    `names` are the files, databases or tables that were picked from a backup for a restore.
+    """
 
     command: str
     cluster: Cluster
     repository: str
     values: Mapping[str, Any]
+    names: tuple[str, ...] = ()
 
 
 def _imported(target: Any) -> Any:

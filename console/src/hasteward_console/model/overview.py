@@ -120,7 +120,7 @@ class ScheduledTask(hw.Result):
 
 @dataclass(frozen=True, slots=True)
 class Cluster(hw.Result):
-    """A cluster. Requests name it by its `key`: the name of its table, or ENGINE/NAMESPACE/NAME. It is not
+    """A cluster. Requests name it by its `key`: its configured name, or ENGINE/NAMESPACE/NAME. It is not
     `reachable` if only its backups are known. It needs attention if it has `reasons`, the worst first.
     `kind` is what people call it, such as PostgreSQL or Directory.
     """
@@ -140,6 +140,17 @@ class Cluster(hw.Result):
         """Whether the run worked on this cluster, alone or among others."""
         is_named = (run.namespace, run.cluster) == (self.namespace, self.name)
         return self.full_name in run.clusters or (is_named and run.engine in {"", self.engine})
+
+    def state_despite_failure(self, jobs: Sequence[hw.Json]) -> str:
+        """Return "done" or "skipped" if only other clusters' `jobs` of a run have failed, otherwise "".
+
+        A job for a whole repository, such as a prune, counts for every cluster of the run.
+        """
+        own = [job for job in jobs if job["cluster"] == self.key]
+        failed = {job["cluster"] for job in jobs if not (job["answer"] and job["answer"]["success"])}
+        if not own or not failed or failed & {self.key, ""}:
+            return ""
+        return "skipped" if all(job.get("skipped") for job in own) else "done"
 
     @property
     def full_name(self) -> str:
@@ -292,7 +303,7 @@ def recorded_tasks(rows: Sequence[hw.Json]) -> list[ScheduledTask]:
     """
     return [
         ScheduledTask(
-            "as its last backup says",
+            "recorded in the last backup",
             "backup",
             row["repository"],
             row["schedule"],

@@ -72,7 +72,7 @@ class Contents:
         """
         processes = self.site.processes
         if "ls" not in self.site.reads:
-            message = "this console cannot look into a backup"
+            message = "this console cannot browse backups"
             raise refused("console.no_listing", message, processes.line(self.words()))
         words = self.words(*flag("offset", self.offset), *flag("limit", PAGE_SIZE))
         answer = await asyncio.shield(processes.start(words) if anew else processes.recent(words))
@@ -103,7 +103,11 @@ class Contents:
         if not restorable(entry):
             message = f"{entry['name']!r} cannot be restored alone"
             raise refused("console.not_alone", message, entry["note"])
-        values = {**entry["restore"], "snapshot": answer.data["snapshot"]}
+        return self.limited_to(target, {**entry["restore"], "snapshot": answer.data["snapshot"]})
+
+    def limited_to(self, target: Cluster, settings: dict[str, Any]) -> dict[str, Any]:
+        """Return a restore's settings with only the directories of `target`. Raise Denied if none is left."""
+        values = dict(settings)
         if saved_paths := values.get("path"):
             # Keep only the target's configured directories: --path would override the configuration,
             # and a backup must not choose where files are written.
@@ -113,6 +117,6 @@ class Contents:
                 message = (
                     f"the configuration file has no directory {' or '.join(saved_paths)} for {target.title}"
                 )
-                hint = f"this prints the restore for a shell:\n{self.site.processes.line(self.words())}"
+                hint = f"to get the restore command, run:\n{self.site.processes.line(self.words())}"
                 raise refused("console.other_directory", message, hint)
         return values

@@ -51,8 +51,8 @@ def require_reachable(cluster: Cluster) -> None:
     A command would look for the name in Kubernetes, and might find another cluster.
     """
     if not cluster.reachable:
-        message = f"only the backups of {cluster.key} are known here, not the way to it"
-        raise refused("console.unreachable", message, "add a [clusters.NAME] for it")
+        message = f"{cluster.key} has backups here, but no connection is configured"
+        raise refused("console.unreachable", message, "add a [clusters.NAME] config section")
 
 
 class Site(ABC):

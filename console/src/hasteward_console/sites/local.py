@@ -219,7 +219,9 @@ class LocalSite(Site):
         answer = await self.processes.ask(_FLEET, SURVEY_TIMEOUT)
         problems = [answer.problem] if answer.problem else []
         if answer.problem and answer.problem.code == "setting.missing":
-            problems = [replace(answer.problem, hint="write it into the file, and start the console again")]
+            problems = [
+                replace(answer.problem, hint="add it to the configuration file and restart the console")
+            ]
         fleet = {"repositories": [], "clusters": []} if answer.problem else answer.data["fleet"]
         tables: Any = self._inputs.settings.file.tables.get("repositories", {})
         names = {
@@ -354,10 +356,10 @@ class LocalSite(Site):
         if "repositories" not in self._readings:
             return Protection()
         if not self._repositories or any(repository.state == "unread" for repository in self._repositories):
-            return Protection("unknown", "no repository that could be read has a backup of it")
+            return Protection("unknown", "no readable repository has a backup of this cluster")
         # if a cluster of the configuration file should have backups, `--fleet` would have listed it
         state = "unscheduled" if key in self._named else "missing"
-        return Protection(state, "no repository has a backup of it", days=("none",) * overview.DAYS)
+        return Protection(state, "no repository has a backup of this cluster", days=("none",) * overview.DAYS)
 
     # -- one cluster ---------------------------------------------------------------------------------------
 
@@ -463,7 +465,7 @@ class LocalSite(Site):
                     return warning
         answered = full_name(answer.data["cluster"])
         if answered != cluster.full_name:
-            return Problem("console.stale", f"{cluster.key} is {answered} by now", "restart the console")
+            return Problem("console.stale", f"{cluster.key} now refers to {answered}", "restart the console")
         return None
 
     # -- acts ----------------------------------------------------------------------------------------------
@@ -519,7 +521,7 @@ class LocalSite(Site):
         Such a run shares its process with other runs, or was started by an older version.
         """
         del run
-        return "This run only stops with its process, as those of serve --local do."
+        return "To cancel this run, stop its process, such as the serve --local service."
 
     async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
         """Return the run's recorded output lines from `offset` on, and the next offset."""

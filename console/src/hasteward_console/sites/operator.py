@@ -211,10 +211,10 @@ class PublishedSite(Site):
         """
         resource, namespace, name = _address(run.id)
         if run.command == "backup" and not run.stage:
-            return "A backup that has started goes on, also if its object is deleted."
+            return "A running backup continues even if you delete its DatabaseBackup."
         limit = "started" if run.command == "backup" else "begun to change live data"
         command = f"kubectl delete {resource.plural} {name} -n {namespace}"
-        return f"Deleting its object cancels it, unless it has {limit}:\n{command}"
+        return f"Deleting the object cancels the run, unless the run has {limit}:\n{command}"
 
     async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
         """Return output lines made from the object's status, and the next offset.

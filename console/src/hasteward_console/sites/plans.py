@@ -14,11 +14,13 @@ from pydantic import BaseModel
 
 import hasteward as hw
 from hasteward_console.access.logins import User
+from hasteward_console.model.file_restores import plan_by_file
 from hasteward_console.model.orders import Order
 from hasteward_console.model.overview import parse_time
 from hasteward_console.model.problem import Denied, Problem, busy, refused
-from hasteward_console.sites.backup_contents import Contents
+from hasteward_console.sites.backup_contents import Contents, place_of
 from hasteward_console.sites.base import Draft, Site, require_reachable
+from hasteward_console.sites.lost_data import LostData
 
 MAX_PLANS = 100
 MAX_RUNS = 4
@@ -42,6 +44,7 @@ class Plan(hw.Result):
 
     `givesUp` will no longer be live afterwards. If `nameToType` is not empty, the confirmation has to repeat
     it. `commandLine` does the same in a shell. `at` is the point in time that is restored, if one was given.
+    `files` are the paths that are restored, if the restore is limited to a part of a directory.
     """
 
     id: str
@@ -56,6 +59,7 @@ class Plan(hw.Result):
     command_line: str
     expires: datetime
     at: datetime | None = None
+    files: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +78,8 @@ class Plans:
 
     def __init__(self, site: Site) -> None:
         self._site = site
+        #: the restores that alerts offer
+        self.lost_data = LostData(site)
         self._pending: dict[str, _PendingPlan] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
         self._drafting = 0
@@ -81,9 +87,13 @@ class Plans:
 
     async def make(self, command: str, request: BaseModel, user: User) -> Plan:
         """Plan an action, and keep the plan until `user` confirms it or it expires."""
-        order = await self._resolve_request(command, request)
+        return await self.plan_order(await self._resolve_request(command, request), user)
+
+    async def plan_order(self, order: Order, user: User) -> Plan:
+        """Plan an action whose request is already resolved."""
+        command = order.command
         if len(self._pending) + self._drafting >= MAX_PLANS:
-            raise busy(f"{MAX_PLANS} plans wait for a confirmation already")
+            raise busy(f"{MAX_PLANS} plans are already waiting for confirmation")
         self._drafting += 1
         try:
             draft = await self._site.draft(order, _requester_name(user))
@@ -92,6 +102,8 @@ class Plans:
         plan_json = draft.plan
         # a repair overwrites members also if no commit is lost by that
         replaces_data = plan_json["givesUp"] or command == "repair"
+        if patterns := order.values.get("include_path"):
+            plan_json = plan_by_file(plan_json, patterns)
         plan = Plan(
             id=secrets.token_hex(16),
             command=command,
@@ -105,6 +117,7 @@ class Plans:
             command_line=draft.command_line,
             expires=datetime.now(UTC) + _PLAN_LIFETIME,
             at=parse_time(order.values.get("at")),
+            files=order.names if patterns else (),
         )
         self._pending[plan.id] = _PendingPlan(
             plan, order, draft, user, asyncio.create_task(self._expire(plan.id))
@@ -145,13 +158,14 @@ class Plans:
                 raise refused("setting.conflict", "give either an entry, or a database and a table")
             contents = Contents(self._site, source, repository, values.get("snapshot", "latest"), entry)
             values |= await contents.restore_into(cluster)
-        return Order(command, cluster, repository, values)
+        names = ("/".join(place_of(entry)),) if entry else ()
+        return Order(command, cluster, repository, values, names)
 
     def get(self, plan: str, user: User) -> Plan:
         """Return the pending plan with this id. Raise Denied if it is gone, expired or another user's."""
         pending = self._pending.get(plan)
         if pending is None or pending.author != user or pending.plan.expires <= datetime.now(UTC):
-            message = "this plan was carried out already, has expired, or is not yours"
+            message = "this plan has already run, has expired, or belongs to another user"
             raise Denied(HTTPStatus.NOT_FOUND, "console.no_plan", message, "look at the runs, or plan again")
         return pending.plan
 
@@ -163,7 +177,7 @@ class Plans:
         async with self._starting:
             wanted = self.get(plan, user).name_to_type
             if wanted and name != wanted:
-                message = f"this plan is confirmed by the name of the cluster: {wanted}"
+                message = f"to confirm this plan, type the cluster's name: {wanted}"
                 raise refused("console.name", message)
             if len(self._running) >= MAX_RUNS:
                 raise busy(f"{MAX_RUNS} runs that the console has started are not finished yet")
@@ -224,7 +238,7 @@ def _parse_zone(name: str) -> ZoneInfo:
     try:
         return ZoneInfo(name.strip() or "UTC")
     except (KeyError, ValueError, OSError):
-        raise refused("time.invalid", f"{name!r} is no time zone", "write UTC or Europe/Berlin") from None
+        raise refused("time.invalid", f"{name!r} is not a time zone", "write UTC or Europe/Berlin") from None
 
 
 def _requester_name(user: User) -> str:

@@ -107,7 +107,7 @@ class Processes:
         except TimeoutError:
             problem = Problem("console.timeout", f"no answer within {patience:.0f} s", line)
         except (OSError, ValueError, KeyError):
-            problem = Problem("console.no_answer", "the command has ended without an answer", line)
+            problem = Problem("console.no_answer", "the command exited without a result", line)
         else:
             first_error = None
             if data is None:

@@ -73,6 +73,15 @@ def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: 
             raise
         return redirect(f"/plans/{new_plan.id}")
 
+    @routes.post("/restore/lost")
+    async def restore_lost_data(request: Request) -> Response:
+        fields = await form_fields(request)
+        cluster = site.cluster(fields.get("cluster", ""))
+        choice = {name: fields.get(name, "") for name in ("gap", "repository", "entry")}
+        order = await plans.lost_data.order(cluster, **choice)
+        new_plan = await plans.plan_order(order, request.state.user)
+        return redirect(f"/plans/{new_plan.id}")
+
     @routes.get("/plans/{plan}")
     async def show(request: Request, plan: str) -> Response:
         return page(request, "plan", plan=plans.get(plan, request.state.user), problem=None, typed="")

@@ -21,6 +21,7 @@ __all__ = ["acts", "login", "views"]
 
 _CLUSTERS_PER_PAGE = 100
 _RUNS_SHOWN = 100
+_CLUSTER_RUNS_SHOWN = 5
 #: how many recent runs are searched for the runs of one cluster
 _RUNS_SEARCHED = 300
 _MAX_MEASURED_REPOSITORIES = 8
@@ -99,6 +100,7 @@ def views(site: Site, plans: Plans) -> APIRouter:
             request,
             "cluster",
             shown=shown,
+            alerts=[(reason, plans.lost_data.report(selected, reason)) for reason in selected.reasons],
             **await _runs_of(site, selected),
             **_cluster_page_values(site, selected),
         )
@@ -153,9 +155,22 @@ def _repositories_page(request: Request, site: Site, name: str) -> Response:
 async def _runs_of(site: Site, cluster: Cluster) -> dict[str, Any]:
     """Return the template values for a cluster's runs. A failure to list them does not fail the page."""
     try:
-        return {"runs": list(filter(cluster.has_run, await site.runs(_RUNS_SEARCHED))), "runs_problem": None}
+        runs = list(filter(cluster.has_run, await site.runs(_RUNS_SEARCHED)))
+        older_running = [run for run in runs[_CLUSTER_RUNS_SHOWN:] if run.state == "running"]
+        runs = runs[:_CLUSTER_RUNS_SHOWN] + older_running
+        own_states = {run.id: await _own_state(site, cluster, run) for run in runs}
     except hw.HastewardError as error:
-        return {"runs": [], "runs_problem": error}
+        return {"runs": [], "own_states": {}, "runs_problem": error}
+    return {"runs": runs, "own_states": own_states, "runs_problem": None}
+
+
+async def _own_state(site: Site, cluster: Cluster, run: hw.RunRecord) -> str:
+    """Return the state of the cluster's jobs if a run has failed only for other clusters, otherwise ""."""
+    if run.command != "run" or run.exit_code != hw.ExitCode.PARTIAL:
+        return ""
+    lines, _ = await site.lines(run.id, 0)
+    result = lines[-1].get("data") if lines else None
+    return cluster.state_despite_failure(result["jobs"]) if result else ""
 
 
 def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:

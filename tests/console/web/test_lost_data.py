@@ -1,0 +1,107 @@
+"""The alert about lost data and its restore, on directories and real restic."""
+
+from __future__ import annotations
+
+import html
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.console.support.running_console import PASSWORD, VIEW, Machine, started, tokens
+
+pytestmark = [pytest.mark.wide, pytest.mark.long]
+LOST = ("img/[ab]*, <i>", os.fsdecode(b"two\nlines\xff"), "docs/deep/manual")
+CONTENT = "saved" * 20_000
+PAGE = "/cluster?name=wiki"
+
+
+def back_up_with_gap(machine: Machine) -> None:
+    backup = subprocess.run(["hasteward", "backup", "-c", "wiki"], env=machine.environment, check=False)
+    assert backup.returncode == 5
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Machine:
+    machine = Machine.with_directories(tmp_path, "wiki")
+    files = [machine.data(0) / name for name in LOST]
+    for file in files:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(CONTENT)
+    machine.hasteward("backup", "-c", "wiki")
+    for file in files:
+        file.unlink()
+    shutil.rmtree(machine.data(0) / "docs")
+    (machine.data(0) / "img/newer").write_text("newer")
+    back_up_with_gap(machine)
+    return machine
+
+
+def test_the_first_button_restores_only_the_lost_files(machine: Machine) -> None:
+    folder = machine.data(0)
+    (folder / "page").unlink()
+    back_up_with_gap(machine)
+
+    with started(machine.environment, *tokens(machine.folder)) as console:
+        console.clusters()
+        alert = console.page(PAGE).partition("Backup has shrunk")[2]
+        buttons = re.findall(r"<button[^>]*>([^<]*)", alert)
+        assert buttons[:2] == ["Restore 3 missing files and directories", "Accept this gap"]
+        assert "/page</b>" in alert.partition("after this alert began")[2]
+        inputs = re.findall(r'name="(\w+)" value="([^"]*)"', alert.partition("</form>")[0])
+        form = {name: html.unescape(value) for name, value in inputs}
+
+        viewed = console.call("GET", PAGE, VIEW).text
+        assert "[ab]*, &lt;i&gt;</b>" in viewed
+        assert "/restore/lost" not in viewed
+        assert console.call("POST", "/restore/lost", VIEW, data=form).status_code == 403
+        assert console.call("POST", "/restore/lost", data=form | {"entry": str(folder)}).status_code == 409
+
+        def plan() -> dict[str, str]:
+            address = console.call("POST", "/restore/lost", data=form).headers["Location"]
+            return {"id": address.rpartition("/")[2], "nameToType": "wiki", "page": console.page(address)}
+
+        outdated = plan()
+        assert "nothing is overwritten" in outdated["page"]
+        (folder / LOST[0]).write_text("written since")
+        assert console.carry_out(outdated)["run"]["errors"][0]["code"] == "gate.token"
+        assert "&lt;i&gt; (kept in " in plan()["page"].partition("This replaces")[2]
+        (folder / LOST[0]).unlink()
+        console.carry_out(plan())
+
+    assert [(folder / name).read_text() == CONTENT for name in LOST] == [True] * 3
+    assert ((folder / "img/newer").exists(), (folder / "page").exists()) == (True, False)
+
+
+def test_no_restore_is_offered_if_the_last_good_backup_is_gone(machine: Machine) -> None:
+    backups = machine.hasteward("get", "backups", "-c", "wiki")["backups"]
+    (good,) = (backup["id"] for backup in backups if not backup["gaps"])
+    forget = ["restic", "-r", str(machine.folder / "backups"), "forget", good]
+    subprocess.run(forget, env=machine.environment | {"RESTIC_PASSWORD": PASSWORD}, check=True)
+
+    with started(machine.environment, *tokens(machine.folder)) as console:
+        console.clusters()
+        page = console.page(PAGE)
+
+    assert "may have been pruned" in page
+    assert "/restore/lost" not in page
+
+
+def test_a_directory_that_is_no_longer_backed_up_is_offered_with_a_warning(tmp_path: Path) -> None:
+    machine = Machine.with_directories(tmp_path, "wiki")
+    (machine.data(0) / "page").write_text(CONTENT)
+    (uploads := machine.data(0) / "uploads").mkdir()
+    (uploads / "logo").write_text("saved")
+    machine.hasteward("backup", "-c", "wiki")
+    uploads.symlink_to(uploads.rename(tmp_path / "elsewhere"))
+    back_up_with_gap(machine)
+
+    with started(machine.environment, *tokens(machine.folder)) as console:
+        console.clusters()
+        page = console.page(PAGE)
+
+    assert f"Restore directory {uploads}</button>" in html.unescape(page)
+    assert "The live data may be intact" in page
