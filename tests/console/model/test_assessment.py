@@ -69,7 +69,7 @@ def test_a_gap_needs_attention_until_the_command_on_the_page_accepts_it(tmp_path
     with started(machine.environment, *tokens(tmp_path)) as console:
         assert codes(console.clusters()["wiki"]) == ["backup.shrunk"]
         page = console.page("/cluster?name=wiki")
-        assert f"last backup without it: <code>{good[:8]}" in page
+        assert f"last backup without this gap: <code>{good[:8]}" in page
         (accept,) = re.findall("<code>(hasteward accept .*?)</code>", page)
         subprocess.run(["sh", "-c", f"{html.unescape(accept)} --yes"], env=machine.environment, check=True)
         console.carry_out(console.plan("verify", cluster="wiki"))
