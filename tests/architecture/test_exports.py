@@ -37,7 +37,7 @@ def test_an_export_named_like_a_module_comes_from_that_module(
 
 
 def test_the_test_kit_has_the_conformance_classes_of_the_manual(root: Path) -> None:
-    page = (root / "docs/reference/conformance.md").read_text(encoding="utf-8")
+    page = (root / "docs/developers/conformance.md").read_text(encoding="utf-8")
     listed = set(re.findall(r"`(\w+Conformance)`", page.partition("## On real servers")[0]))
 
     assert {getattr(testing, name).__name__ for name in testing.__all__ if "Conformance" in name} == listed

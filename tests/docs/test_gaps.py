@@ -1,4 +1,4 @@
-"""`docs/reference/gaps.md` classifies each warning of a backup as the code does."""
+"""`docs/reference/codes.md` tells gaps from ordinary warnings as the code does."""
 
 from __future__ import annotations
 
@@ -17,10 +17,12 @@ SOURCES = {
 #: all warnings of these modules count; of the others, gaps and those with one of the prefixes
 OF_BACKUPS = re.compile(r"/(dump|gaps|native|capture|backup)(/|\.py)")
 PREFIXES = ("dump.", "backup.")
-CALLS = {"gap": "Gaps", "warned": "Ordinary warnings", "warn": "Ordinary warnings"}
+CALLS = {"gap": "Gaps", "warned": "Warnings", "warn": "Warnings"}
 CODE = r"[a-z]+\.[a-z_]+"
 #: core finds these gaps itself, and prints them as warnings
 OF_CORE = {"backup.shrunk", "backup.incomplete", "backup.not_compared", "backup.more_gaps"}
+#: the operator opens this gap without a backup
+OF_OPERATOR = {"backup.vanished"}
 
 
 def first_arguments(source: str) -> Iterator[tuple[str, ast.expr]]:
@@ -46,19 +48,14 @@ def emitted() -> Iterator[tuple[str, str]]:
 
 
 def documented() -> Iterator[tuple[str, str]]:
-    for section in (ROOT / "docs/reference/gaps.md").read_text().split("\n## ")[1:]:
-        for cell in re.findall(r"^\|(.*?)\|", section, re.MULTILINE):
-            yield from ((code, section.partition("\n")[0]) for code in re.findall(f"`({CODE})`", cell))
+    for section in (ROOT / "docs/reference/codes.md").read_text().split("\n## ")[1:]:
+        heading = section.partition("\n")[0]
+        for code, status in re.findall(rf"^\| `({CODE})` \| (.*?) \|", section, re.MULTILINE):
+            yield code, "Warnings" if status.endswith(" or warning") else heading
 
 
 def test_each_warning_of_a_backup_is_in_the_table_of_its_kind() -> None:
     found, listed = set(emitted()), set(documented())
 
     assert found - listed == set()
-    assert {code for code, table in listed - found if table == "Gaps"} == OF_CORE
-
-
-def test_each_code_of_the_page_exists_and_is_listed_once() -> None:
-    codes, source = [code for code, _ in documented()], "".join(SOURCES.values())
-
-    assert [code for code in codes if codes.count(code) > 1 or f'"{code}"' not in source] == []
+    assert {code for code, table in listed - found if table == "Gaps"} == OF_CORE | OF_OPERATOR

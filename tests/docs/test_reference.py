@@ -29,6 +29,22 @@ def test_the_reference_is_current() -> None:
     assert (done.stdout, done.stderr, done.returncode) == ("", "", 0)
 
 
+def test_a_missing_a_surplus_and_a_repeated_row_of_the_codes_fail() -> None:
+    script = "import codes; codes.require_one_row_each({'a.new', 'a.twice'}, ['a.old', 'a.twice', 'a.twice'])"
+    folder = Path(__file__).with_name("generate")
+
+    done = subprocess.run(
+        [sys.executable, "-c", script], cwd=folder, capture_output=True, text=True, check=False
+    )
+
+    assert done.returncode == 1
+    assert done.stderr.splitlines() == [
+        "docs/codes: a.new has no row",
+        "docs/codes: a.old is not in the source",
+        "docs/codes: a.twice has several rows",
+    ]
+
+
 @pytest.mark.parametrize("command", ["version", "engines", "config show"])
 def test_an_answer_has_the_fields_of_its_schema(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     path = ROOT / "docs" / "reference" / "schema" / f"{command.replace(' ', '-')}.json"

@@ -1,6 +1,6 @@
 """Every refusal of the core and of the engines names its evidence, its rule and the next command.
 
-The refusals are found in the code by the generator of `docs/reference/refusals.md`.
+The refusals are found in the code by the generator of `docs/reference/codes.md`.
 """
 
 from __future__ import annotations

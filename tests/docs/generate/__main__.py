@@ -1,4 +1,4 @@
-"""Writes docs/reference from the code: the tables the command line is made of, the shapes, the hooks.
+"""Writes the generated pages of docs/reference and docs/developers from the code.
 
 usage: generate [--check]     --check writes nothing and names the files that are not current (exit 1)
 """
@@ -13,28 +13,26 @@ from pathlib import Path
 
 import api
 from answers import json_answers, schema_file
+from codes import codes
 from conformance import conformance
 from contract import hooks
 from metrics import metrics
 from options import commands, configuration
-from refusals import refusals
 from resources import resources
-from statuses import exit_codes
 
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.render import schema
 
 ROOT = Path(__file__).resolve().parents[3]
-REFERENCE = ROOT / "docs" / "reference"
-#: written by hand, and the tables of performance.md by `make bench`
-OTHERS = {REFERENCE / name for name in ("findings.md", "gaps.md", "lab.md", "performance.md", "supported.md")}
+DOCS = ROOT / "docs"
 MADE = "<!-- Made by tools/docs from the code; do not edit. -->\n"
 
 
 def main() -> int:
     """Write the pages, or with ``--check`` compare them."""
-    pages = {REFERENCE / name: text for name, text in files()}
-    known = {path for pattern in ("*.md", "schema/*") for path in REFERENCE.glob(pattern)} - OTHERS
+    pages = {DOCS / name: text for name, text in files()}
+    known = {path for path in DOCS.rglob("*.md") if MADE in path.read_text("utf-8")}
+    known.update(DOCS.glob("reference/schema/*"))
     stale = [path for path, text in pages.items() if not path.exists() or path.read_text("utf-8") != text]
     surplus = sorted(known - set(pages))
     if sys.argv[1:] == ["--check"]:
@@ -52,26 +50,25 @@ def main() -> int:
 
 
 def files() -> Iterator[tuple[str, str]]:
-    """Every file below docs/reference with its text."""
+    """Yield the path below docs and the text of each generated file."""
     makers: dict[str, Callable[[], Iterator[str]]] = {
-        "commands.md": commands,
-        "configuration.md": configuration,
-        "exit-codes.md": exit_codes,
-        "refusals.md": refusals,
-        "json.md": json_answers,
-        "hooks.md": hooks,
-        "metrics.md": metrics,
-        "conformance.md": conformance,
-        "resources.md": resources,
-        **{file: partial(api.page, module) for module, file in api.PAGES.items()},
+        "reference/commands.md": commands,
+        "reference/configuration.md": configuration,
+        "reference/codes.md": codes,
+        "reference/metrics.md": metrics,
+        "reference/resources.md": resources,
+        "reference/json.md": json_answers,
+        "developers/hooks.md": hooks,
+        "developers/conformance.md": conformance,
+        **{f"developers/{file}": partial(api.page, module) for module, file in api.PAGES.items()},
     }
     for name, maker in makers.items():
         title, *rest = maker()
         yield name, "\n".join([title, "", MADE, *rest]).rstrip() + "\n"
     for command in schema.with_schema(Catalog()):
-        yield schema_file(command), json.dumps(schema.schema(command), indent=2) + "\n"
-    yield "schema/events.json", json.dumps(schema.events_schema(), indent=2) + "\n"
-    yield "schema/report.json", json.dumps(schema.report_schema(), indent=2) + "\n"
+        yield f"reference/{schema_file(command)}", json.dumps(schema.schema(command), indent=2) + "\n"
+    yield "reference/schema/events.json", json.dumps(schema.events_schema(), indent=2) + "\n"
+    yield "reference/schema/report.json", json.dumps(schema.report_schema(), indent=2) + "\n"
 
 
 if __name__ == "__main__":

@@ -28,12 +28,12 @@ def schema_file(command: str) -> str:
 
 def json_answers() -> Iterator[str]:
     """The envelope and what each command puts into it."""
-    yield "# JSON answers"
+    yield "# JSON output"
     yield "`--output json` prints one document on standard output: the envelope with the command's data."
-    yield "Text for people then goes to standard error only."
+    yield "All other text goes to standard error."
     yield ""
     yield prose(results.__doc__).partition("\n\n")[2]
-    yield "The keys of `details` are the engine's own, in camelCase too."
+    yield "The keys of `details` depend on the engine, and are also in camelCase."
     yield f"The schema version is `{results.SCHEMA_VERSION}`."
     yield ""
     yield "## The envelope"
@@ -43,7 +43,7 @@ def json_answers() -> Iterator[str]:
     yield from shape_table(results.Envelope)
     for said in (results.ErrorData, results.WarningData):
         yield from shape_section(said)
-    yield "The codes and categories of errors are in [exit codes](exit-codes.md#error-codes)."
+    yield "[Error codes](codes.md#errors) lists the codes and categories."
     yield ""
     yield "## The data of each command"
     yield ""
@@ -55,8 +55,8 @@ def json_answers() -> Iterator[str]:
     yield "## Report"
     yield ""
     yield prose(results.Report.__doc__)
-    yield "`--report FILE` writes it when the run has ended, however it ended, and"
-    yield "[hooks and notices](../how-to/be-told-when-a-run-fails.md) get it ([schema](schema/report.json))."
+    yield "`--report FILE` writes the report at the end of every run, even a failed run."
+    yield "[Hooks and webhooks](../operate/monitoring.md#webhook) get it too ([schema](schema/report.json))."
 
 
 def shape_section(shape: type) -> Iterator[str]:
@@ -108,18 +108,18 @@ def jsonl_events() -> Iterator[str]:
     yield "## Events"
     yield ""
     yield "`--output jsonl` prints one event per line as it happens ([schema](schema/events.json))."
-    yield 'The last line is the envelope with `"type": "result"`; without it the run did not end in order.'
+    yield 'The last line is the envelope with `"type": "result"`. If it is missing, the run was cut off.'
     yield "Skip a `type` that you do not know."
     yield ""
     yield "`--log-format json` writes the same lines to standard error, each with a `level` (`debug`, `info`,"
-    yield "`warning`, `error`); other messages have `level`, `ts`, `command`, `run` and `message`."
+    yield "`warning`, `error`). Other messages have `level`, `ts`, `command`, `run` and `message`."
     yield ""
     for (kind, event), line in zip(EXAMPLES.items(), typing.get_args(event_lines.Line), strict=True):
         yield f"### {kind}"
         yield ""
         yield prose(line.__doc__)
         if kind == "progress":
-            yield "At most one line a second, and always the last one of a phase whose size was known."
+            yield "At most one line is printed per second. A phase of known size always gets its last line."
         yield ""
         yield "```json"
         yield printed(event)

@@ -41,13 +41,13 @@ TIERS = {
 def conformance() -> Iterator[str]:
     """Render the page of the conformance tests."""
     yield "# Conformance"
-    yield "The tests that an engine must pass, as classes to subclass. An engine that passes those on fakes"
-    yield "is listed; one that also passes those on real servers is called supported."
-    yield "Tests of what it does not support are skipped, with its own reason."
-    yield "[Write an engine](../how-to/write-an-engine.md) shows the first,"
-    yield "[Prove an engine on real servers](../how-to/prove-an-engine-on-real-servers.md) the second."
+    yield "To test an engine, subclass these classes. An engine is listed if it passes the tests on fakes."
+    yield "It is called supported if it also passes the tests on real servers."
+    yield "Tests of a feature that the engine lacks are skipped, with the engine's reason."
+    yield "[Write an engine](engines.md) shows how to run both kinds of tests."
     yield ""
-    yield "They check the obligations of the [hooks](hooks.md). On fakes, every call fails once in every way,"
+    yield "The tests check the contract of the [hooks](hooks.md)."
+    yield "On fakes, every call is made to fail once with each kind of error,"
     yield "every stream is broken at several positions, and the process is killed before every call."
     yield "On real servers, streams are cut and runs are killed while clients write."
     yield "The docstring of a test says what it demands, and pytest prints it when the test fails."
@@ -62,7 +62,7 @@ def conformance() -> Iterator[str]:
     yield ""
     members = {name: found for name, found in vars(lab.Site).items() if _is_shown(name, found)}
     rows = [(f"`{name}`", _first(found)) for name, found in members.items()]
-    yield from table(("member", "what it is for"), rows)
+    yield from table(("member", "purpose"), rows)
 
 
 def _is_shown(name: str, found: object) -> bool:

@@ -16,8 +16,8 @@ def hooks() -> Iterator[str]:
     yield "# Hooks"
     yield links.prose(hookspecs.__doc__)
     yield ""
-    yield "The types are in the [Python API](api.md). [Write an engine](../how-to/write-an-engine.md) and"
-    yield "[Write a plugin](../how-to/write-a-plugin.md) show the hooks in use.\n"
+    yield "The types are in the [Python API](api.md). [Write an engine](engines.md) and"
+    yield "[Write a plugin](plugins.md) show the hooks in use.\n"
     for name in ("EngineSpec", "ObserverSpec", "PluginSpec"):
         owner = find(hookspecs.__name__, name)
         yield f"## {name}\n\n{links.prose(owner.doc)}\n"

@@ -11,9 +11,10 @@ from hasteward.scheduling.metrics import STATUSES
 #: section titles by the first word of a metric's name
 ABOUT = {
     "needs": "What needs attention",
-    "promise": "Promises",
+    "promise": "Overdue tasks",
     "backup": "Backups",
-    "verify": "Test restores",
+    "verify": "Restore tests",
+    "native": "Restore tests",
     "triage": "Triage",
     "repair": "Repairs",
     "repository": "Repositories",
@@ -24,18 +25,20 @@ def metrics() -> Iterator[str]:
     """Every metric with its labels."""
     yield "# Metrics"
     yield "`hasteward serve` provides these metrics for Prometheus on `:8080/metrics`."
-    yield "[Monitor with Prometheus](../how-to/monitor.md) has alert rules and a dashboard for them."
+    yield "[Monitoring](../operate/monitoring.md) has alert rules and a dashboard for them."
     yield ""
     yield f"`status` is {' or '.join(f'`{each}`' for each in STATUSES)}."
     yield "Timestamps are in seconds since 1970. Ages are computed when the metrics are read."
-    yield "The metrics of a cluster are removed when it is deleted or excluded. Only the leader exports them."
+    yield "Only the operator's leader exports the metrics of clusters."
+    yield "When a cluster is deleted or excluded, its metrics are removed."
+    yield "[Error codes](codes.md) explains the values of the labels `code` and `obstacle`."
     for title, families in groupby(
         (ATTENTION, *FAMILIES), lambda family: ABOUT.get(family.name.split("_")[0], "The operator")
     ):
         yield ""
         yield f"## {title}"
         yield ""
-        yield "| metric | type | labels | |"
+        yield "| metric | type | labels | meaning |"
         yield "|---|---|---|---|"
         yield from map(_row, families)
 

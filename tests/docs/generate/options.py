@@ -30,16 +30,16 @@ USUAL = {0: "done", 1: "failed", 2: "usage", 130: "interrupted"} | WORK_CODES
 def commands() -> Iterator[str]:
     """Every command: its help, its options, its exit codes."""
     yield "# Commands"
-    yield "What `--help-all` says, in one page. Shared options may stand before or after the command."
+    yield "This page has the `--help-all` of every command. Shared options go before or after the command."
     yield "An option that is not given is taken from its environment variable, then from the"
     yield "[configuration file](configuration.md), then from its default."
     yield ""
     specs = CATALOG.specs()
     rows = [(f"[`{name}`](#{anchor('hasteward ' + name)})", spec.help) for name, spec in specs.items()]
     yield from table(("command", "what it does"), rows)
-    yield "[Plugins](../how-to/write-a-plugin.md) add others: [the console](../how-to/use-the-console.md)"
-    yield "adds `hasteward console` and `hasteward get locks`; `hasteward-lab` adds `hasteward lab`,"
-    yield "a cluster in a box ([tutorial](../tutorial/first-backup-and-restore.md))."
+    yield "[Plugins](../developers/plugins.md) add more commands. [The console](../operate/console.md) adds"
+    yield "`hasteward console` and `hasteward get locks`. `hasteward-lab` adds `hasteward lab`,"
+    yield "which runs a [local practice cluster](../developers/lab.md)."
     yield ""
     yield "## Shared options"
     yield ""
@@ -50,11 +50,12 @@ def commands() -> Iterator[str]:
     takers = ", ".join(code(name) for name, command in CATALOG.commands().items() if command.ignores)
     flags = ", ".join(code(setting.flag) for setting in unused_flags(()))
     yield f"These flags are global: {flags}. A script can pass them to each of {takers}."
-    yield "A command that has no use for one warns, as `triage --no-escrow` does. If it would change other"
-    yield "data than the flag names, it ends with 2 instead, as `prune --snapshot ID` and `serve -c NAME` do."
+    yield "If a flag has no effect, as in `triage --no-escrow`, the command prints a warning."
+    yield "If ignoring the flag would change data that you did not name, the command exits with status 2."
+    yield "Examples are `prune --snapshot ID` and `serve -c NAME`."
     yield ""
     yield "Every command has the options for the output, `-h` or `--help`, and `--help-all`."
-    yield "Below, an [exit status](exit-codes.md) is explained only where it means something more specific."
+    yield "Below, an [exit status](codes.md#exit-statuses) is explained only if it has a special meaning."
     yield ""
     for name in specs:
         yield from command_section(name)
@@ -128,23 +129,23 @@ def default_cell(setting: Setting) -> str:
 
 
 CONFIGURATION = """\
-A setting is taken from the first of these that has it:
+hasteward takes each setting from the first of these sources that has a value:
 
 1. its flag,
-2. its environment variable (of two, the first named one that is set),
+2. its environment variable (if two are listed and set, the first wins),
 3. its key in the configuration file,
 4. its default.
 
-`hasteward config show` prints every setting, what it is worth now, and where that came from;
-a secret is shown as `***`.
+`hasteward config show` prints the value and the source of every setting. Secrets are shown as `***`.
 
 ## The file
 
-TOML, one key per setting: its name in the table below, which is the long flag with `_` for `-`.
-The file is `--config FILE`, else `HASTEWARD_CONFIG`, else `hasteward/config.toml` below `XDG_CONFIG_HOME`,
-else `~/.config/hasteward/config.toml`; where that does not exist,
-`/etc/hasteward/config.toml` if you may read it. If you may not, commands that miss it say so.
-A file that was named must exist; the default one need not.
+The configuration file is TOML. The key of a setting is its long flag, with `_` instead of `-`.
+hasteward reads only one file, chosen in this order:
+
+1. The file named by `--config` or `HASTEWARD_CONFIG`. This file must exist.
+2. `hasteward/config.toml` in `XDG_CONFIG_HOME` (by default `~/.config`), if it exists.
+3. `/etc/hasteward/config.toml`, if it exists. If you may not read it, commands that lack a setting say so.
 
 ```toml
 backups_path = "/backups/restic"
@@ -154,70 +155,79 @@ stall_timeout = 120
 ```
 
 An unknown key, a wrong type, or a setting that a file may not hold is an error (exit status 3).
-A file that others can read brings a warning if it holds `restic_password`, or a URL for messages or pings.
+hasteward warns if other users can read a file with `restic_password`, a notification URL or a ping URL.
 
 ## Clusters, repositories and jobs
 
-Below the settings may follow tables with names. [`hasteward run`](commands.md#hasteward-run) works by them
-([how to use them](../how-to/schedule-jobs.md)). Other commands take the NAME of a repository in
-place of a path, and the NAME of a cluster after `-c`.
-The `kubeconfig` and `context` of a repository lead to its Secret or BackupRepository, never to a database.
+Named sections follow the top-level settings. They define the [scheduled jobs](../operate/schedules.md) of
+[`hasteward run`](commands.md#hasteward-run). Other commands accept a repository's NAME instead of a path, and
+a cluster's NAME after `-c`.
+A repository's `kubeconfig` and `context` are used only to read its Secret or BackupRepository.
 
-| table | keys |
+| section | keys |
 | --- | --- |
 | `[clusters.NAME]` | {clusters}, and the options of its engine. `cluster` is NAME unless it is set. |
 | `[repositories.NAME]` | {repositories} |
 | `[jobs.NAME]` | `command` ({commands}), by default NAME; its options; {own} |
 
-`clusters` and `repositories` of a job are lists of such names. Without `clusters` all of the file are meant;
-without `repositories` the one that `backups_path` at the top names, or all if there is none.
-What a table does not set is taken from the environment, from the top of the file, or is the default.
-What it sets overrides the environment. A password itself cannot stand in a table, only where it is.
+A job's `clusters` and `repositories` are lists of section names. Without `clusters`, the job covers all
+clusters in the file. Without `repositories`, the job uses the top-level `backups_path`, or all repositories
+if that is not set.
 
-With `[clusters.wiki]`, `hasteward restore -c wiki` needs nothing else, and its plan names the table. The
-repository is `backups_path`, else the first one that a job names for the cluster, else the first of the file.
-The table is not used if a flag or a variable gives another engine, namespace, context or `--via`, or a flag
-another kubeconfig: that is another cluster of the same name, and a warning says so. Nor is it used
-with `-e` if it renames the cluster, or if the flags fit another table just as well.
+With a single cluster, its settings and `cluster = "NAME"` can go at the top. Only jobs then need sections.
+A value in a section overrides the environment, the top of the file and the default.
+A section cannot contain a password, only the password's source.
 
-| left out | is taken from |
+With `[clusters.wiki]`, `hasteward restore -c wiki` needs no other option, and its plan names the section.
+The repository is `backups_path` if that is set. Otherwise it is the first repository that a job names for
+the cluster, or else the first repository in the file.
+
+hasteward does not use the cluster's section in these cases:
+
+* A flag or variable gives another engine, namespace, context or `--via`, or a flag gives another kubeconfig.
+  hasteward then assumes another cluster with the same name, and prints a warning.
+* You give `-e`, and the section's `cluster` differs from its NAME.
+* You give `-e`, and your flags match another section equally well.
+
+| if you omit | hasteward takes it from |
 | --- | --- |
-| `-c` | [`--snapshot ID`](../how-to/restore.md#restore-by-an-id-alone), else the only `[clusters.NAME]` |
+| `-c` | [`--snapshot ID`](../recovery/restore.md), else the only `[clusters.NAME]` |
 | `--backups-path` | the repository that has `--snapshot ID`, else the only `[repositories.NAME]` |
 | any repository | `RESTIC_REPOSITORY` or `RESTIC_REPOSITORY_FILE`. `prune` needs `--yes`; jobs ignore both |
-| these too | [the cluster's policy](../how-to/run-the-operator.md#name-only-the-cluster) |
+| any repository and both variables | [the cluster's BackupPolicy](../operate/operator.md) |
 | `-n` | the kubeconfig's context; if that has none, the only namespace with a cluster of that name |
 
-In Kubernetes, `restore`, `repair`, `undo` and `discard` never take a cluster just because it has the only
-table.
+In Kubernetes, `restore`, `repair`, `undo` and `discard` never default to the only `[clusters.NAME]`.
 
 ## The cluster
 
-Which API server is spoken to, and as whom, is found as `kubectl` finds it: `--kubeconfig`, else the files
-that `KUBECONFIG` lists, else `~/.kube/config`, and only then the service account of the pod.
-In a list the first current context, and the first entry of a name, count.
-`as`, `as-groups`, `proxy-url`, token files and credential plugins are honoured.
-Where no namespace is given, the one of the context is meant. Where no engine is given, it is the one that
-lists the cluster, if every engine's list could be read and only one has it.
+hasteward finds the API server and the credentials as `kubectl` does. It tries `--kubeconfig`, the files in
+`KUBECONFIG`, `~/.kube/config`, and finally the pod's service account.
+If several files set the current context or define the same name, the first file wins.
+`as`, `as-groups`, `proxy-url`, token files and credential plugins are supported.
 
-With `--via`, the namespace is by default the host's name without its domain, so that hosts can share a
-repository: the one after `ssh`, else this machine's. `--via ''` takes the context's namespace if it has one.
+Without `-n`, hasteward uses the context's namespace. Without `-e`, hasteward asks every engine for its
+clusters. If all engines answer and exactly one has the cluster, that engine is used.
+
+With `--via`, the namespace defaults to the short host name, so that several hosts can share a repository.
+The host is the target of `ssh`, or otherwise this machine.
+With `--via ''`, hasteward uses the context's namespace if there is one.
 
 ## Options of engines
 
-An engine may add options of its own; `hasteward backup --help-all` explains those of every installed engine.
-They are set like all others: `--db-type`, `HASTEWARD_DB_TYPE`, or `db_type` in the file.
-The engine that `--engine` chooses says how a value is read; a flag of another engine is an error.
+Engines can add options. `hasteward backup --help-all` explains the options of all installed engines.
+Set them like any other setting: `--db-type`, `HASTEWARD_DB_TYPE`, or `db_type` in the file.
+The selected engine interprets the value. A flag of another engine is an error.
 
 ## Values
 
 * **boolean**: in the file `true` or `false`; in a variable 1, t, true, yes, on or 0, f, false, no, off.
-  An empty variable is a no. `NO_COLOR` is a yes whatever its value, unless it is empty.
-* **seconds**: a number above 0, a fraction too.
+  An empty variable means false. For `NO_COLOR`, every other value means true.
+* **seconds**: a number above 0. Fractions are allowed.
 * **integer**: a whole number, 0 or more.
-* **list**: give the flag several times; separate by commas in a variable; in the file a list of texts.
-* **command**: a program and its arguments, split into words as a shell does, or in the file a list of texts.
-  No shell runs it: `|`, `$NAME` and `~` mean nothing.
+* **list**: repeat the flag, use commas in a variable, or write an array of strings in the file.
+* **command**: a program and its arguments, split into words as a shell does, or an array of strings.
+  No shell runs the command, so `|`, `$NAME` and `~` are not interpreted.
 * An empty variable of any other kind counts as not set.
 
 ## Settings
@@ -245,7 +255,7 @@ def configuration() -> Iterator[str]:
         for one in SETTINGS
     ]
     yield from table(("setting", "flag", "environment", "in the file", "value", "default"), rows)
-    yield "[Commands](commands.md) explains those with a flag. The others belong to a machine:"
+    yield "[Commands](commands.md) explains the settings that have a flag. These settings have no flag:"
     yield ""
     yield from (f"* `{one.name}`: {one.help}" for one in SETTINGS if not one.has_flag)
 

@@ -1,4 +1,4 @@
-"""refusals.md, from every place in the code that refuses.
+"""Finds every place in the code that refuses, with its code, message and hint.
 
 It finds calls of `Refused`, of methods that build one (`_refuse`, `refused`), and of `GateRefusal`.
 Values that are only known at run time are shown as `…`.
@@ -10,46 +10,13 @@ import ast
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
-
-from pieces import table
 
 ROOT = Path(__file__).resolve().parents[3]
 FILLED = "…"
 #: methods that make a Refused of a code and a text
 HELPERS = ("_refuse", "refused")
-#: what the codes with one prefix have in common
-GROUPS = {
-    "cluster": "the operator and the servers do not agree on a primary",
-    "capture": "a member's files cannot be saved consistently",
-    "config": "the configuration of another host was not accepted",
-    "discard": "the kept data is still needed",
-    "dump": "the backup would be incomplete, or of the wrong data",
-    "escrow": "a repair cannot save the data first",
-    "extract": "captured files cannot be made a dump",
-    "files": "the target cannot extract the archive",
-    "gate": "data could be lost, or a decision or confirmation is yours",
-    "heal": "the cluster has changed since the plan was made; triage again",
-    "helper": "a quota or policy rejects a helper pod or claim",
-    "hook": "the `pre_hook`, or the hook `observers` of a plugin, has failed",
-    "journal": "a repair is unfinished, or its journal cannot be used",
-    "key": "replacing the password would lock something out",
-    "lease": "the run does not hold the cluster's Lease",
-    "lock": "another run is at work, or this one has lost its lock",
-    "native": "the database's operator cannot make a backup",
-    "object": "the DatabaseRestore does not allow this run",
-    "plan": "no repair can work in this state of the cluster, or the plan is outdated",
-    "pod": "the name does not match exactly one running pod",
-    "recovery": "the database's logs do not lead to that moment, or it cannot be recovered safely",
-    "repository": "it is not the expected repository",
-    "restore": "the restore would fail, lose data, or be undone",
-    "scratch": "there is no isolated scratch server",
-    "snapshot": "the snapshot is not a backup of this cluster that can be restored",
-    "sql": "the server is not supported, or the user lacks a privilege",
-    "timer": "the timer's files are not hasteward's, or another user could change what root runs",
-    "undo": "it cannot be undone as asked",
-}
 
 
 @dataclass(frozen=True, order=True)
@@ -205,33 +172,20 @@ class Reader:
         return [text for text in found if len(text.strip(f"{FILLED}/ ")) > 10 and " " in text]
 
 
-def rows() -> list[Row]:
-    """Every refusal of the core and of the engines."""
+@cache
+def sources() -> list[Source]:
+    """Parse the modules of core and the engines, and return all but the test kits."""
     everything = Everything()
     for folder in sorted([ROOT / "core", *(ROOT / "engines").iterdir()]):
         for file in sorted((folder / "src").rglob("*.py")):
             tree = ast.parse(file.read_text(encoding="utf-8"))
             everything.sources.append(Source(folder.name, file, tree, everything))
-    found = [
-        row for source in everything.sources if "testing" not in source.file.parts for row in _of(source)
-    ]
-    return sorted(found)
+    return [source for source in everything.sources if "testing" not in source.file.parts]
 
 
-def refusals() -> Iterator[str]:
-    """The page."""
-    yield "# Refusals"
-    yield "A refusal ends with exit status 21: nothing was changed, or every change was undone. Its message"
-    yield "names the evidence, and what to do follows after `next:` or `hint:`."
-    yield ""
-    yield "With `--output json`, the error has a stable `code` of the form `GROUP.RULE`, such as `gate.yes`."
-    yield ""
-    rules: dict[str, list[str]] = {}
-    for code in sorted({row.code for row in rows()}):
-        group, _, rule = code.partition(".")
-        rules.setdefault(group, []).append(f"`{rule}`")
-    cells = [(f"`{group}`", GROUPS.get(group, ""), ", ".join(found)) for group, found in rules.items()]
-    yield from table(("group", "meaning", "rules"), cells)
+def rows() -> list[Row]:
+    """Return every refusal of core and the engines."""
+    return sorted(row for source in sources() for row in _of(source))
 
 
 def _is(node: ast.expr, name: str) -> bool:

@@ -11,20 +11,20 @@ from pieces import code, table
 from hasteward.builtin.operator.policies.rules import PREFIX, SETTINGS
 
 INTRODUCTION = """\
-`kubectl apply --server-side -k deploy/crds` installs them. `kubectl explain backuppolicy.spec` shows the
-fields, and `kubectl get bp` lists the policies.
+`kubectl apply --server-side -k deploy/crds` installs the CRDs. `kubectl explain backuppolicy.spec` shows
+the fields, and `kubectl get bp` lists the policies.
 
 Every option for a repository accepts a BackupRepository: `--backups-path kubernetes:NAME`,
 `--to kubernetes:NAME`. hasteward then reads the object, the Secret with its password and the Secret with its
 credentials, but no other Secret. Flags for a password or credentials file override the object. To create the
 repository itself, run `hasteward init --backups-path kubernetes:NAME`.
 
-`hasteward get policies`, `get repositories` and `get status` show them, with and without an operator.
+`hasteward get policies`, `get repositories` and `get status` show these objects, even if no operator runs.
 """
 #: what each annotation on a cluster means
 READ = {
-    "policy": "The name of the cluster's BackupPolicy. Without it, the operator ignores the cluster;"
-    " if it vanishes without `exclude`, that is an alarm.",
+    "policy": "The name of the cluster's BackupPolicy. Without it, the operator ignores the cluster."
+    " Removing it without setting `exclude` raises an alert.",
     "exclude": "If `true`, the operator ignores the cluster.",
     "suspend": "If `true`, no new runs are started for the cluster.",
     "mode": "Overrides `mode`.",
@@ -50,27 +50,27 @@ READ = {
 }
 WRITTEN = {
     "managed": "`true` if the operator manages the cluster, `false` after it was excluded.",
-    "managed-since": "Since when it does.",
+    "managed-since": "When the operator began to manage the cluster.",
     "last-backup": "The last backup that succeeded.",
-    "last-backup-duration": "How long it took.",
+    "last-backup-duration": "How long the last backup took.",
     "recent-backups": "JSON: the last five backups, each with `snapshot`, `time`, `size` and `repository`.",
-    "backup-days": "On which of the last 30 days (UTC) it was backed up: the last such day, and a letter for"
-    " each day up to it, `p` or `-`.",
+    "backup-days": "Which of the last 30 days (UTC) have a backup: the latest such date, and one character"
+    " per day up to that date (`p` for a backup, `-` for none).",
     "last-native-backup": "The last backup that the database's own operator made for the policy.",
-    "last-verify": "The last time that a backup was restored into a scratch server and did not differ.",
+    "last-verify": "When a restore test last succeeded.",
     "last-native-verify": "The last time that the database's own archive was recovered and read.",
     "native-verify-failure": "JSON: why `verify --method native` has failed. That command writes it, and"
     " removes it when it succeeds.",
     "last-triage": "The last triage.",
     "last-triage-result": "`healthy`, `unhealthy`, `split-brain` or `unknown`.",
-    "last-triage-reason": "Why it is not healthy.",
-    "interrupted-repair": "The run of a repair that nobody works on any more, and why its fence must stay.",
-    "abandoned-scratch": "The scratch clusters that dead runs have left.",
-    "last-triage-report": "JSON: the answer of that triage, if it is not healthy and fits in 32 KiB.",
+    "last-triage-reason": "Why the cluster is not healthy.",
+    "interrupted-repair": "The run ID of an interrupted repair, and why its fence must stay.",
+    "abandoned-scratch": "The scratch clusters that killed runs have left.",
+    "last-triage-report": "JSON: the last triage report, if the cluster is unhealthy. At most 32 KiB.",
     "last-repair": "The last repair.",
     "promises": "JSON: for each backup, copy and verify, when it last succeeded, when it is due,"
-    " and what hinders it; for each repository, the `gaps` of its last backup.",
-    "next-backup": "When the next backup is due, as of the last one.",
+    " and what blocks it. For each repository, the `gaps` of its last backup.",
+    "next-backup": "When the next backup is due, computed at the last backup.",
 }
 
 
@@ -82,13 +82,13 @@ def resources() -> Iterator[str]:
         yield from kind(one)
     yield "## Annotations"
     yield ""
-    yield "Set them on the object that declares the cluster: that of the database's operator, or a"
-    yield f"StandaloneDatabase. All begin with `{PREFIX}`."
-    yield "`hasteward get policies` lists invalid values. Until you correct one, the policy's value applies,"
-    yield "and nothing is repaired automatically if the value may have been meant to prevent that."
+    yield "Set annotations on the object that declares the cluster, such as a Cluster, a MariaDB or a"
+    yield f"StandaloneDatabase. All names begin with `{PREFIX}`."
+    yield "`hasteward get policies` lists invalid values. The policy's value replaces an invalid value."
+    yield "If the invalid value may have been meant to prevent repairs, automatic repairs stay off."
     yield ""
     yield from table(("annotation", "meaning"), [(code(name), READ[name]) for name in SETTINGS])
-    yield "The operator writes these. Times are RFC 3339 in UTC."
+    yield "The operator writes the following annotations. Times are RFC 3339 in UTC."
     yield ""
     yield from table(("annotation", "meaning"), [(code(name), text) for name, text in WRITTEN.items()])
 

@@ -34,16 +34,16 @@ _COUNTER = MetricType.COUNTER
 #: the metric with the reasons for attention; `FAMILIES` are the measurements
 ATTENTION = Family(
     "needs_attention",
-    "1 for each reason that `hasteward get status` gives; absent while all is well. `about` is health, gap,"
-    " space, repository, policy, status or a command, and `code` the code of the cause.",
+    "1 for each problem that `hasteward get status` reports, otherwise absent. `about` is health, gap,"
+    " space, repository, policy, status or a command. `code` names the cause.",
     (*_CLUSTER_AND_REPOSITORY, "about", "code"),
 )
 FAMILIES = (
     Family(
         "promise_broken_seconds",
-        "How long a promise of a policy has been due or broken; absent while it is kept. `promise` is backup,"
-        " native, copy, verify, native-verify, prune, check, gap, policy or status, and `obstacle` the code"
-        " of the cause.",
+        "How long a scheduled task has been due or a problem has lasted, otherwise absent. `promise` is"
+        " backup, native, copy, verify, native-verify, prune, check, gap, policy or status. `obstacle` is the"
+        " code of the cause.",
         (*_CLUSTER, "promise", "repository", "obstacle"),
         _AGE,
     ),
@@ -58,7 +58,7 @@ FAMILIES = (
     ),
     Family("backup_total", "Backups that have ended.", (*_CLUSTER_AND_REPOSITORY, "status"), _COUNTER),
     Family("backup_proven_age_seconds", "Time since the newest proven backup.", _CLUSTER, _AGE),
-    Family("backup_verified_age_seconds", "Time since the last successful test restore.", _CLUSTER, _AGE),
+    Family("backup_verified_age_seconds", "Time since the last successful restore test.", _CLUSTER, _AGE),
     Family(
         "backup_native_age_seconds",
         "Time since the newest backup by the database's own operator.",
@@ -68,9 +68,19 @@ FAMILIES = (
     Family(
         "backup_overdue_seconds", "How long a backup has been overdue; absent if none is.", _CLUSTER, _AGE
     ),
-    Family("verify_total", "Test restores that have ended.", (*_CLUSTER, "status"), _COUNTER),
-    Family("native_verify_total", "Native verifies that have ended.", (*_CLUSTER, "status"), _COUNTER),
-    Family("native_verified_age_seconds", "Time since the last successful native verify.", _CLUSTER, _AGE),
+    Family("verify_total", "Restore tests that have ended.", (*_CLUSTER, "status"), _COUNTER),
+    Family(
+        "native_verify_total",
+        "Restore tests of native backups that have ended.",
+        (*_CLUSTER, "status"),
+        _COUNTER,
+    ),
+    Family(
+        "native_verified_age_seconds",
+        "Time since the last successful restore test of a native backup.",
+        _CLUSTER,
+        _AGE,
+    ),
     Family("triage_last_run_timestamp", "When triage last ran.", _CLUSTER),
     Family("triage_healthy_instances", "The number of healthy members.", _CLUSTER),
     Family("triage_total_instances", "The number of members.", _CLUSTER),
@@ -100,7 +110,7 @@ FAMILIES = (
     Family("tasks_running", "The number of running tasks.", ("kind",)),
     Family("queue_length", "The number of tasks that are due and have not started.", ("kind",)),
     Family("queue_age_seconds", "How long the oldest task that waits for others has been due.", type=_AGE),
-    Family("step_age_seconds", "Time since the leader last judged the promises.", type=_AGE),
+    Family("step_age_seconds", "Time since the leader last checked for overdue tasks.", type=_AGE),
     Family("leader", "1 if this replica is the leader, else 0."),
     Family("watch_silence_seconds", "Time since the last response of the API server; up to 90 s is normal."),
 )

@@ -17,7 +17,7 @@ class SecretRef(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     name: str = Field(min_length=1)
-    key: str = Field("password", description="Its key that holds the password.")
+    key: str = Field("password", description="The key that holds the password.")
 
 
 class StandaloneDatabaseSpec(BaseModel):
@@ -25,10 +25,10 @@ class StandaloneDatabaseSpec(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True)
 
-    db_type: DbType = Field(alias="dbType", description="What runs there.")
+    db_type: DbType = Field(alias="dbType", description="The type of database.")
     target: str = Field(
         "",
-        description="A pod's name, or what its app labels name; the name of this object if not given.",
+        description="A pod's name or app label; the name of this object if not given.",
     )
     selector: str = Field(
         default="",
@@ -65,16 +65,18 @@ class StandaloneDatabaseSpec(BaseModel):
         default="", alias="certFile", description="File in that pod with the client's certificate."
     )
     key_file: str = Field(
-        default="", alias="keyFile", description="File in that pod with its key, if that is not in certFile."
+        default="",
+        alias="keyFile",
+        description="File in that pod with the client's key, if that is not in certFile.",
     )
     paths: tuple[str, ...] = Field((), description="Directories to save, for files.")
     exclude_paths: tuple[str, ...] = Field(
-        default=(), alias="excludePaths", description="Patterns of the files in them that are left out."
+        default=(), alias="excludePaths", description="Patterns of the files to exclude."
     )
     may_be_empty: tuple[str, ...] = Field(
         default=(),
         alias="mayBeEmpty",
-        description="Those paths that are saved even if their files have gone.",
+        description="Paths that are saved even if they have become empty.",
     )
     binlog_lock: bool = Field(
         default=False,

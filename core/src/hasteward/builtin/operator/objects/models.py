@@ -41,7 +41,7 @@ def _setting(setting: Setting, form: str, more: str = "") -> Any:
 
 
 class Phase(StrEnum):
-    """How far an object has come."""
+    """The phase of a backup or restore."""
 
     PENDING = "Pending"
     PLANNING = "Planning"
@@ -57,7 +57,7 @@ class Spec(Part):
     model_config = ConfigDict(extra="forbid", populate_by_name=False)
 
     cluster: Name = Field(description="The name of a cluster in this namespace.")
-    engine: Name | None = Field(None, description="Its engine, if several clusters have this name.")
+    engine: Name | None = Field(None, description="The engine, if several clusters have this name.")
 
 
 class DatabaseBackupSpec(Spec):
@@ -73,27 +73,27 @@ class DatabaseRestoreSpec(Spec):
 
     repository: Name | None = Field(
         None,
-        description="One of repositories and copyTo in the policy of the source or of the cluster; by default"
-        " the first.",
+        description="A BackupRepository from repositories or copyTo in the policy of the source or the"
+        " target. The default is the first.",
     )
     snapshot: str = _setting(SNAPSHOT, "[0-9a-f]{4,64}|latest|latest-verified")
     # never empty: a template with an unset variable would restore the latest backup
     at: str | None = Field(
         None,
         pattern=f"^{_TIME}$",
-        description="Recover the data of this moment from the cluster's own logs, instead of a backup. A time"
+        description="Recover the data of this moment from the WAL or binlog, instead of a backup. A time"
         " with its zone, such as 2026-12-29T14:31:00+01:00.",
     )
     before: str | None = Field(
         None,
         pattern=f"^{_TEXT}+$",
         max_length=_MAX_TEXT,
-        description="The same for the moment before the transaction with this id of hasteward get changes.",
+        description="Recover to just before this transaction. hasteward get changes lists the ids.",
     )
     from_cluster: str = _setting(
         FROM_CLUSTER,
         f"({_LABEL}/){{1,2}}{_LABEL}",
-        "One of another namespace must name this one in its annotation restore-to.",
+        "A source in another namespace must list this namespace in its annotation restore-to.",
     )
     databases: tuple[Annotated[str, Field(pattern=f"^{_TEXT}+$", max_length=_MAX_TEXT)], ...] = Field(
         (), max_length=100, description="Only these databases; by default all of the backup."
@@ -109,8 +109,8 @@ class DatabaseRestoreSpec(Spec):
     confirm: str = Field(
         "",
         max_length=100,
-        description="The value of status.token. A plan that replaces live data waits for it, and so does an"
-        " undo. With any other text here, every plan waits.",
+        description="Set this to status.token to confirm an undo, or a plan that replaces live data."
+        " Any other text makes every plan wait.",
     )
 
     @model_validator(mode="after")
@@ -149,12 +149,12 @@ class Status(Part):
     """What both kinds report."""
 
     phase: Phase | None = None
-    message: str | None = Field(None, description="What it waits for, has done, or why it has failed.")
+    message: str | None = Field(None, description="What the run waits for, its result, or its error.")
     snapshot: str | None = Field(None, description="The id of the snapshot.")
     repository: str | None = Field(None, description="The BackupRepository.")
     job: str | None = Field(None, description="The name of the last Job, in the operator's namespace.")
     start_time: datetime | None = Field(None, description="When the run was started.")
-    completion_time: datetime | None = Field(None, description="When it has succeeded or failed.")
+    completion_time: datetime | None = Field(None, description="When the run succeeded or failed.")
     conditions: Conditions = ()
     observed_generation: int | None = Field(None, description="The generation that the status refers to.")
 
@@ -171,7 +171,7 @@ class DatabaseBackupStatus(Status):
     """The status that the operator writes. The conditions are Complete and Failed."""
 
     size: int | None = Field(None, description="The size of the backup in bytes.")
-    gaps: tuple[GapStatus, ...] = Field((), description="The gaps that were open when it was saved.")
+    gaps: tuple[GapStatus, ...] = Field((), description="The gaps that were open when the backup was saved.")
 
 
 class PlanStatus(Part):
@@ -179,7 +179,7 @@ class PlanStatus(Part):
 
     title: str | None = None
     steps: tuple[str, ...] = ()
-    replaces: tuple[str, ...] = Field((), description="The live data that goes out of service.")
+    replaces: tuple[str, ...] = Field((), description="The live data that is replaced.")
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     snapshot: str | None = Field(None, description="The full id of the snapshot.")
@@ -195,13 +195,13 @@ class DatabaseRestoreStatus(Status):
         description="A digest of this object's UID, the target, the snapshot or moment and what is replaced.",
     )
     run: str | None = Field(None, description="The id of the run, written before it changes any live data.")
-    restored: tuple[str, ...] = Field((), description="What is live now.")
-    kept: tuple[str, ...] = Field((), description="Where the replaced data is.")
+    restored: tuple[str, ...] = Field((), description="The data that was restored.")
+    kept: tuple[str, ...] = Field((), description="Where the pre-restore copies are.")
     skipped: tuple[str, ...] = Field(
         (),
         description="What skipBroken has left out, each with its reason and SQL. If an ellipsis shortens the"
         " list, the log of the Job has all of it.",
     )
     last_commit: datetime | None = Field(None, description="The newest transaction in the recovered data.")
-    last_commit_position: str | None = Field(None, description="Its position in the database's logs.")
-    expires: datetime | None = Field(None, description="From when a prune removes the recovered snapshot.")
+    last_commit_position: str | None = Field(None, description="The WAL or binlog position of lastCommit.")
+    expires: datetime | None = Field(None, description="When prune may remove the recovered snapshot.")

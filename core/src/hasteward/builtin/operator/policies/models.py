@@ -106,9 +106,18 @@ class Retention(Part):
         _DEFAULT_RETENTION.daily,
         description="Keep the newest backup of each of the last N days that have one.",
     )
-    keep_weekly: Count = Field(_DEFAULT_RETENTION.weekly, description="The same for weeks.")
-    keep_monthly: Count = Field(_DEFAULT_RETENTION.monthly, description="The same for months.")
-    keep_yearly: Count = Field(_DEFAULT_RETENTION.yearly, description="The same for years.")
+    keep_weekly: Count = Field(
+        _DEFAULT_RETENTION.weekly,
+        description="Keep the newest backup of each of the last N weeks that have one.",
+    )
+    keep_monthly: Count = Field(
+        _DEFAULT_RETENTION.monthly,
+        description="Keep the newest backup of each of the last N months that have one.",
+    )
+    keep_yearly: Count = Field(
+        _DEFAULT_RETENTION.yearly,
+        description="Keep the newest backup of each of the last N years that have one.",
+    )
     keep_within: str = Field(
         "",
         max_length=30,
@@ -320,7 +329,7 @@ class BackupPolicyStatus(Part):
     )
     unlisted: tuple[UnlistedEngine, ...] = Field((), description="What the operator cannot list, and why.")
     uncovered_told: datetime | None = Field(
-        None, description="The operator has told of the clusters without a policy that were created by then."
+        None, description="Clusters without a policy have been reported if they were created by this time."
     )
 
 
@@ -332,7 +341,7 @@ class BackupRepositoryStatus(Part):
         None, description="Restic's id of the repository. Another repository at the same location is refused."
     )
     location_digest: str | None = Field(
-        None, description="Stands for the location at which that id was read."
+        None, description="A digest of the location where repositoryId was read."
     )
     last_check: datetime | None = Field(None, description="When the last check that found no damage ended.")
     snapshot_count: int | None = Field(None, description="The number of backups.")
@@ -340,16 +349,16 @@ class BackupRepositoryStatus(Part):
         None, description="The size of all backups if they were restored, in bytes."
     )
     deduplicated_size: int | None = Field(None, description="The size of the repository, in bytes.")
-    last_error: str | None = Field(None, description="Why it is not ready; empty if it is.")
+    last_error: str | None = Field(None, description="Why the repository is not ready, or empty.")
     shortage: str | None = Field(None, description="Why the next backups may not fit; empty if they do.")
     last_full: str | None = Field(
-        None, description="When it was last found full; empty if it has room again."
+        None, description="When the repository was last full; empty if it has space again."
     )
     damage: str | None = Field(None, description="The damage that a check has found; empty if it is gone.")
     last_damage: datetime | None = Field(None, description="When a check last found damage.")
     promises: tuple[PromiseStatus, ...] = Field(
         (),
-        description="When a prune and a check last succeeded, when the next are due, and what hinders them.",
+        description="When a prune and a check last succeeded, when the next are due, and what blocks them.",
     )
     conditions: Conditions = ()
     observed_generation: int | None = Field(None, description="The generation that the status refers to.")
