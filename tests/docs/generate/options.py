@@ -16,7 +16,7 @@ from hasteward.cli.parsing import help_text
 from hasteward.cli.parsing.global_flags import unused_flags
 from hasteward.cli.parsing.parser import VerbCommand
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, engine_settings
 
 CATALOG = Catalog()
 SETTINGS = CATALOG.every_setting()
@@ -59,6 +59,25 @@ def commands() -> Iterator[str]:
     yield ""
     for name in specs:
         yield from command_section(name)
+    yield from engine_options()
+
+
+def engine_options() -> Iterator[str]:
+    """Render the options that each engine adds to the commands."""
+    yield "## Options of engines"
+    yield ""
+    for engine, settings in sorted(engine_settings(CATALOG.plugins().options).items()):
+        with_flag = [setting for setting in settings if setting.has_flag]
+        if not with_flag:
+            continue
+        notes = {
+            setting.name: f"{setting.help} Only for {', '.join(map(code, setting.verbs))}."
+            for setting in with_flag
+            if setting.verbs
+        }
+        yield f"### Engine {engine}"
+        yield ""
+        yield from options(with_flag, notes)
 
 
 def command_section(name: str) -> Iterator[str]:
@@ -215,7 +234,7 @@ With `--via ''`, hasteward uses the context's namespace if there is one.
 
 ## Options of engines
 
-Engines can add options. `hasteward backup --help-all` explains the options of all installed engines.
+Engines add [their own options](commands.md#options-of-engines), which `--help-all` also explains.
 Set them like any other setting: `--db-type`, `HASTEWARD_DB_TYPE`, or `db_type` in the file.
 The selected engine interprets the value. A flag of another engine is an error.
 
