@@ -168,7 +168,7 @@ spec:
                   description: Restic's id of the repository. Another repository at the same location is refused.
                   type: string
                 locationDigest:
-                  description: Stands for the location at which that id was read.
+                  description: A digest of the location where repositoryId was read.
                   type: string
                 lastCheck:
                   description: When the last check that found no damage ended.
@@ -184,13 +184,13 @@ spec:
                   description: The size of the repository, in bytes.
                   type: integer
                 lastError:
-                  description: Why it is not ready; empty if it is.
+                  description: Why the repository is not ready, or empty.
                   type: string
                 shortage:
                   description: Why the next backups may not fit; empty if they do.
                   type: string
                 lastFull:
-                  description: When it was last found full; empty if it has room again.
+                  description: When the repository was last full; empty if it has space again.
                   type: string
                 damage:
                   description: The damage that a check has found; empty if it is gone.
@@ -200,8 +200,7 @@ spec:
                   type: string
                   format: date-time
                 promises:
-                  description: When a prune and a check last succeeded, when the next are due, and what hinders
-                    them.
+                  description: When a prune and a check last succeeded, when the next are due, and what blocks them.
                   type: array
                   items:
                     description: What is known of the prunes or the checks of a repository.

@@ -44,7 +44,7 @@ spec:
                 - dbType
               properties:
                 dbType:
-                  description: What runs there.
+                  description: The type of database.
                   type: string
                   enum:
                     - postgres
@@ -53,7 +53,7 @@ spec:
                     - mongo
                     - files
                 target:
-                  description: A pod's name, or what its app labels name; the name of this object if not given.
+                  description: A pod's name or app label; the name of this object if not given.
                   type: string
                 selector:
                   description: Labels of the pods instead of a target, such as application=spilo,cluster-name=shop.
@@ -72,7 +72,7 @@ spec:
                       type: string
                       minLength: 1
                     key:
-                      description: Its key that holds the password.
+                      description: The key that holds the password.
                       type: string
                       default: password
                 dbUser:
@@ -104,7 +104,7 @@ spec:
                   description: File in that pod with the client's certificate.
                   type: string
                 keyFile:
-                  description: File in that pod with its key, if that is not in certFile.
+                  description: File in that pod with the client's key, if that is not in certFile.
                   type: string
                 paths:
                   description: Directories to save, for files.
@@ -112,12 +112,12 @@ spec:
                   items:
                     type: string
                 excludePaths:
-                  description: Patterns of the files in them that are left out.
+                  description: Patterns of the files to exclude.
                   type: array
                   items:
                     type: string
                 mayBeEmpty:
-                  description: Those paths that are saved even if their files have gone.
+                  description: Paths that are saved even if they have become empty.
                   type: array
                   items:
                     type: string

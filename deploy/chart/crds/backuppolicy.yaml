@@ -131,19 +131,19 @@ spec:
                       maximum: 100000
                       minimum: 0
                     keepWeekly:
-                      description: The same for weeks.
+                      description: Keep the newest backup of each of the last N weeks that have one.
                       type: integer
                       default: 12
                       maximum: 100000
                       minimum: 0
                     keepMonthly:
-                      description: The same for months.
+                      description: Keep the newest backup of each of the last N months that have one.
                       type: integer
                       default: 24
                       maximum: 100000
                       minimum: 0
                     keepYearly:
-                      description: The same for years.
+                      description: Keep the newest backup of each of the last N years that have one.
                       type: integer
                       default: 0
                       maximum: 100000
@@ -339,7 +339,7 @@ spec:
                       message:
                         type: string
                 uncoveredTold:
-                  description: The operator has told of the clusters without a policy that were created by then.
+                  description: Clusters without a policy have been reported if they were created by this time.
                   type: string
                   format: date-time
       subresources:

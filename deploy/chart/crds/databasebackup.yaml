@@ -63,7 +63,7 @@ spec:
                   minLength: 1
                   pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                 engine:
-                  description: Its engine, if several clusters have this name.
+                  description: The engine, if several clusters have this name.
                   type: string
                   maxLength: 253
                   minLength: 1
@@ -79,7 +79,7 @@ spec:
               type: object
               properties:
                 phase:
-                  description: How far an object has come.
+                  description: The phase of a backup or restore.
                   type: string
                   enum:
                     - Pending
@@ -89,7 +89,7 @@ spec:
                     - Succeeded
                     - Failed
                 message:
-                  description: What it waits for, has done, or why it has failed.
+                  description: What the run waits for, its result, or its error.
                   type: string
                 snapshot:
                   description: The id of the snapshot.
@@ -105,7 +105,7 @@ spec:
                   type: string
                   format: date-time
                 completionTime:
-                  description: When it has succeeded or failed.
+                  description: When the run succeeded or failed.
                   type: string
                   format: date-time
                 conditions:
@@ -150,7 +150,7 @@ spec:
                   description: The size of the backup in bytes.
                   type: integer
                 gaps:
-                  description: The gaps that were open when it was saved.
+                  description: The gaps that were open when the backup was saved.
                   type: array
                   items:
                     description: Something that a backup lacks or holds inconsistently.

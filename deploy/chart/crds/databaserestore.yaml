@@ -68,14 +68,14 @@ spec:
                   minLength: 1
                   pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                 engine:
-                  description: Its engine, if several clusters have this name.
+                  description: The engine, if several clusters have this name.
                   type: string
                   maxLength: 253
                   minLength: 1
                   pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                 repository:
-                  description: One of repositories and copyTo in the policy of the source or of the cluster; by
-                    default the first.
+                  description: A BackupRepository from repositories or copyTo in the policy of the source or the
+                    target. The default is the first.
                   type: string
                   maxLength: 253
                   minLength: 1
@@ -88,18 +88,18 @@ spec:
                   maxLength: 600
                   pattern: ^([0-9a-f]{4,64}|latest|latest-verified)?$
                 at:
-                  description: Recover the data of this moment from the cluster's own logs, instead of a backup.
-                    A time with its zone, such as 2026-12-29T14:31:00+01:00.
+                  description: Recover the data of this moment from the WAL or binlog, instead of a backup. A time
+                    with its zone, such as 2026-12-29T14:31:00+01:00.
                   type: string
                   pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,6})?)?(Z|[+-][0-9]{2}:[0-9]{2})$
                 before:
-                  description: The same for the moment before the transaction with this id of hasteward get changes.
+                  description: Recover to just before this transaction. hasteward get changes lists the ids.
                   type: string
                   maxLength: 255
                   pattern: ^[^\x00-\x1f\x7f]+$
                 fromCluster:
-                  description: Restore a backup of this other cluster, given as [ENGINE/]NAMESPACE/CLUSTER. One
-                    of another namespace must name this one in its annotation restore-to.
+                  description: Restore a backup of this other cluster, given as [ENGINE/]NAMESPACE/CLUSTER. A source
+                    in another namespace must list this namespace in its annotation restore-to.
                   type: string
                   maxLength: 600
                   pattern: ^(([a-z0-9]([a-z0-9.-]*[a-z0-9])?/){1,2}[a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$
@@ -131,8 +131,8 @@ spec:
                   type: string
                   pattern: ^([0-9a-f]{16}|latest)?$
                 confirm:
-                  description: The value of status.token. A plan that replaces live data waits for it, and so does
-                    an undo. With any other text here, every plan waits.
+                  description: Set this to status.token to confirm an undo, or a plan that replaces live data. Any
+                    other text makes every plan wait.
                   type: string
                   maxLength: 100
             status:
@@ -140,7 +140,7 @@ spec:
               type: object
               properties:
                 phase:
-                  description: How far an object has come.
+                  description: The phase of a backup or restore.
                   type: string
                   enum:
                     - Pending
@@ -150,7 +150,7 @@ spec:
                     - Succeeded
                     - Failed
                 message:
-                  description: What it waits for, has done, or why it has failed.
+                  description: What the run waits for, its result, or its error.
                   type: string
                 snapshot:
                   description: The id of the snapshot.
@@ -166,7 +166,7 @@ spec:
                   type: string
                   format: date-time
                 completionTime:
-                  description: When it has succeeded or failed.
+                  description: When the run succeeded or failed.
                   type: string
                   format: date-time
                 conditions:
@@ -218,7 +218,7 @@ spec:
                       items:
                         type: string
                     replaces:
-                      description: The live data that goes out of service.
+                      description: The live data that is replaced.
                       type: array
                       items:
                         type: string
@@ -243,12 +243,12 @@ spec:
                   description: The id of the run, written before it changes any live data.
                   type: string
                 restored:
-                  description: What is live now.
+                  description: The data that was restored.
                   type: array
                   items:
                     type: string
                 kept:
-                  description: Where the replaced data is.
+                  description: Where the pre-restore copies are.
                   type: array
                   items:
                     type: string
@@ -263,10 +263,10 @@ spec:
                   type: string
                   format: date-time
                 lastCommitPosition:
-                  description: Its position in the database's logs.
+                  description: The WAL or binlog position of lastCommit.
                   type: string
                 expires:
-                  description: From when a prune removes the recovered snapshot.
+                  description: When prune may remove the recovered snapshot.
                   type: string
                   format: date-time
       subresources:

@@ -5,6 +5,7 @@ usage: generate [--check]     --check writes nothing and names the files that ar
 
 from __future__ import annotations
 
+import gc
 import json
 import sys
 from collections.abc import Callable, Iterator
@@ -72,4 +73,5 @@ def files() -> Iterator[tuple[str, str]]:
 
 
 if __name__ == "__main__":
+    gc.disable()  # The syntax trees live to the end, so scanning them only costs time.
     sys.exit(main())

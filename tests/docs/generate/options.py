@@ -8,7 +8,7 @@ from pieces import anchor, code, table
 
 from hasteward.builtin.hosts.jobs.config.tables import job_settings
 from hasteward.builtin.hosts.jobs.settings import JOB_SETTINGS
-from hasteward.cli.catalog import Catalog
+from hasteward.cli.catalog import Catalog, installed
 from hasteward.cli.command import WORK_CODES
 from hasteward.cli.inference.clusters import CLUSTER_SETTINGS
 from hasteward.cli.inference.repositories import REPOSITORY_SETTINGS
@@ -66,7 +66,7 @@ def engine_options() -> Iterator[str]:
     """Render the options that each engine adds to the commands."""
     yield "## Options of engines"
     yield ""
-    for engine, settings in sorted(engine_settings(CATALOG.plugins().options).items()):
+    for engine, settings in sorted(engine_settings(installed().plugins().options).items()):
         with_flag = [setting for setting in settings if setting.has_flag]
         if not with_flag:
             continue
