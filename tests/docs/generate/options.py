@@ -71,7 +71,7 @@ def engine_options() -> Iterator[str]:
         if not with_flag:
             continue
         notes = {
-            setting.name: f"{setting.help} Only for {', '.join(map(code, setting.verbs))}."
+            setting.name: f"{setting.help.rstrip('.')}. Only for {', '.join(map(code, setting.verbs))}."
             for setting in with_flag
             if setting.verbs
         }
