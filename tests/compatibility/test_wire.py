@@ -54,6 +54,7 @@ ADDED = {
     "ClusterRequest.selection": "for_an_older_job removes it",
     "ClusterRequest.selects_member": "only with --selector or --primary-only",
     "ContinuedBackup.may_shrink": "only with --may-shrink",
+    "PhaseStarted.routine": "only in replies, where an older release drops it",
     "Plan.after": "the token of the result is made in the Job",
     "Plan.verb": "only wording",
     "Policy.after_loss": "only with --keep-after-loss",
@@ -67,6 +68,7 @@ ADDED = {
     "SnapshotFilter.required": "set in the Job",
     "SnapshotFilter.table": "set in the Job",
     "SnapshotTags.pin": "only in results",
+    "StepDone.routine": "only in replies, where an older release drops it",
 }
 
 

@@ -158,6 +158,17 @@ def test_the_time_left_of_a_share_counts_from_its_start_whatever_was_printed_sin
     assert said == ["restore: 900 B, 75 % of the work, 10.0 s left"]
 
 
+def test_a_message_does_not_distort_the_speed() -> None:
+    clock, lines = VirtualClock(), []
+    meter = LineMeter(lines.append, clock.monotonic)
+    for done in (0, 100, 200):
+        meter.update(Progress("dump", done))
+        meter.close()
+        clock.sleep(10)
+
+    assert lines == ["dump: 100 B, 10 B/s, 10.0 s", "dump: 200 B, 10 B/s, 20.0 s"]
+
+
 def test_an_estimate_that_was_exceeded_is_not_shown() -> None:
     assert (
         format_progress(Progress("dump", 5, 4), 5.0)
@@ -219,8 +230,9 @@ from datetime import datetime, UTC
 now, monotonic = (lambda: datetime.now(UTC)), time.monotonic
 journal = Journal(Console(Mode.HUMAN), "backup", "0" * 16, now=now, monotonic=monotonic)
 for done in range(5):
-    journal.emit(Progress("dump", done << 30, 8 << 30))
+    journal.emit(Progress("export", done << 30, 8 << 30))
     time.sleep(0.15)
+journal.emit(Progress("dump", 3 << 30, 9 << 30))
 journal.emit(Warned("w", "look"))
 journal.close()
 print("answer")
@@ -248,6 +260,7 @@ def test_progress_on_a_terminal_is_live_and_removed_at_the_end(tmp_path: Path) -
     assert code == 0, seen
     assert out == "answer\n"
     assert "4.0 GiB of about 8.0 GiB" in seen
+    assert "dump: 3.0 GiB, " in seen, "the size on disk is not the total of a dump"
     assert "warning:" in seen
 
 

@@ -26,8 +26,8 @@ def backed_up(cli: Any, there: tuple[str, ...], *more: str) -> str:
     return snapshot
 
 
-def test_backup_shows_the_snapshot_and_how_to_restore_it(cli: Any, there: tuple[str, ...]) -> None:
-    done = cli("backup", *there)
+def test_a_verbose_backup_shows_its_plan_and_steps(cli: Any, there: tuple[str, ...]) -> None:
+    done = cli("backup", *there, "--verbose")
 
     assert done.code == 0
     assert not ANSI.search(done.out + done.err)
@@ -39,7 +39,7 @@ def test_backup_shows_the_snapshot_and_how_to_restore_it(cli: Any, there: tuple[
     assert "Plan: back up toy/db/box" in done.err
     assert "warning: the toy is worn" in done.err
     assert "repository: ffffffffff at " in done.err, "the word is not said twice"
-    assert "11.7 KiB: 2 sections, each proven" in done.out
+    assert "2 sections, each proven" in done.out
 
 
 def test_the_answer_alone_is_on_standard_output(cli: Any, there: tuple[str, ...]) -> None:

@@ -60,7 +60,7 @@ def tool(shop: Any, word: str, tmp_path: Path) -> Iterator[Tool]:
 def test_the_words_are_those_of_one_server(tool: Tool) -> None:
     assert not re.search("member|replica", tool.said("backup", *tool.server))
     del tool.environment["TMPDIR"]  # the scratch server's user cannot enter it
-    assert " live" not in tool.said("verify", *tool.server)
+    assert " live" not in tool.said("verify", *tool.server, "--verbose")
 
 
 def test_no_command_shows_or_leaves_a_secret(shop: Any, tool: Tool, word: str) -> None:

@@ -33,7 +33,7 @@ from hasteward.domain.errors import (
     Refused,
     WrongPassword,
 )
-from hasteward.domain.events import Planned, Warned
+from hasteward.domain.events import Planned, StepDone, Warned
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.server_share import ServerShare
@@ -241,6 +241,8 @@ class Execution:
 
         if listen := getattr(repository, "on_retry", None):
             listen(retrying)
+        if listen := getattr(repository, "on_lock_wait", None):
+            listen(lambda text: self.recorder.emit(StepDone("lock", text)))
         if listen := getattr(repository, "on_missing", None):
             listen(lambda: self._recovery_hint(request))
         repository.prefetch("open")

@@ -11,6 +11,7 @@ from typing import Any
 
 from hasteward.cli.command import Command, import_target, with_mode
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY, SHARED
+from hasteward.cli.shared.output import QUIET
 from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.domain.errors import InvalidInput
 from hasteward.hookspecs import CommandSpec
@@ -160,7 +161,20 @@ class Catalog:
                 applies = not setting.verbs or name in setting.verbs
                 if applies and setting.name not in own_names:
                     settings.append(setting)
+        if QUIET not in command.settings and self._has_other_quiet(name, settings):
+            settings.remove(QUIET)
         return list(dict.fromkeys(settings))
+
+    def _has_other_quiet(self, name: str, settings: list[Setting]) -> bool:
+        """Return whether a plugin or engine gives the command `name` its own ``--quiet`` or ``-q``."""
+        options = [setting for setting in settings if setting != QUIET]
+        if self[name].about_cluster:
+            of_engines = chain.from_iterable(engine_settings(self.plugins().options).values())
+            options += [option for option in of_engines if not option.verbs or name in option.verbs]
+        return any(
+            option.name == QUIET.name or option.flag == QUIET.flag or option.short == QUIET.short
+            for option in options
+        )
 
     def every_setting(self) -> list[Setting]:
         """Return the settings of all commands. If several have the same name, the first is kept."""

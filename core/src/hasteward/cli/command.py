@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.shared import ENGINE, NAME, VIA
@@ -50,6 +51,17 @@ class Argument:
     completes: str = ""
 
 
+class Verbosity(Enum):
+    """Which events a command prints as text while it runs, unless ``--verbose`` or ``--quiet`` is given."""
+
+    #: the plan and every step
+    ALL_STEPS = auto()
+    #: the plan, and the steps that are not routine
+    CHANGES = auto()
+    #: only the steps that are not routine; for a command that changes no live data
+    BRIEF = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class Work:
     """A request, and the function that formats its result for people.
@@ -57,6 +69,9 @@ class Work:
     `to_stderr` prints that text on standard error, because the request uses standard output. With
     ``--watch``, the request is repeated `every` so many seconds; `timeless` removes the parts of its result
     that always change.
+
+    `is_all_well` says that the text of a successful result names no problem, so that ``--quiet`` omits it. By
+    default the text is the answer that the user has asked for, and is always printed.
     """
 
     request: Request
@@ -64,6 +79,8 @@ class Work:
     to_stderr: bool = False
     every: float = 10.0
     timeless: Callable[[Any], Any] = lambda data: data
+    verbosity: Verbosity = Verbosity.ALL_STEPS
+    is_all_well: Callable[[Any], bool] = lambda _data: False
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ import sys
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -33,7 +34,7 @@ from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
 from hasteward.cli.session import Session, hide_environment
 from hasteward.cli.suggestions import complete_command, repeat_command
-from hasteward.cli.termination_message import write_summary
+from hasteward.cli.termination_message import is_kubernetes_job, write_summary
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Settings, resolve, resolve_job
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
@@ -163,7 +164,13 @@ def _execute(command: TypedCommand) -> Answer:
         from hasteward.cli.watch import watch_request
 
         return watch_request(session, work)
+    # A Job's log keeps every step, because a killed pod leaves nothing else.
+    if not (session.console.verbose or is_kubernetes_job()):
+        session.journal.verbosity = work.verbosity
     answer = session.perform(work.request, work.text, to_stderr=work.to_stderr)
+    is_done = answer.exit_code == ExitCode.OK and not session.execution.dry_run
+    if session.journal.quiet and is_done and work.is_all_well(answer.data):
+        return replace(answer, human=lambda _data, _paint: ())
     if getattr(answer.data, "matches_nothing", False) and session.console.mode is OutputMode.HUMAN:
         from hasteward.cli.diagnostics.similar_backups import with_similar_backups
 
@@ -215,6 +222,7 @@ def _print_failure(
         error.hint = f"{error.hint}: {again}"
         # Add no flags to this suggestion: with --engine, a table's name would be taken for a cluster's.
         session.console.complete = lambda command: command
+    session.journal.show_failed_step(session.command, session.journal.step.text)
     _print_error(session.console, error)
 
 

@@ -15,6 +15,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.shared import SHARED, secret_variables
+from hasteward.cli.shared.output import QUIET, is_quiet, is_verbose
 from hasteward.config.resolve import Origin, Settings
 from hasteward.plugins import built_in
 from hasteward.ports.request import (
@@ -113,7 +114,7 @@ class Session(Inputs):
 
     def _reserved_names(self) -> set[str]:
         """Return the names of core's settings, which plugins cannot use for their options."""
-        settings = [value.setting for value in self.settings.all()]
+        settings = [value.setting for value in self.settings.all() if value.setting != QUIET]
         return set(SHARED) | {setting.name for setting in settings if not (setting.engine or setting.plugin)}
 
     def _create_printer(self, execution: Execution) -> EventPrinter:
@@ -125,7 +126,7 @@ class Session(Inputs):
         self.console = Console(
             OutputMode.HUMAN if self.wide else OutputMode(settings.text("output")),
             color=not settings.flag("no_color"),
-            verbose=settings.flag("verbose"),
+            verbose=is_verbose(settings),
             log=log if settings.text("log_format") == "json" else None,
         )
         hide_environment(self.console)
@@ -140,7 +141,8 @@ class Session(Inputs):
             monotonic=clock.monotonic,
             dry_run=execution.dry_run,
         )
-        self.journal.quiet = "quiet" in settings and settings.flag("quiet")
+        self.journal.quiet = is_quiet(settings)
+        self.journal.is_polling = "due" in settings and settings.flag("due")
         return self.journal
 
     def perform(self, request: Request, human: Text, *, to_stderr: bool = False) -> Answer:
@@ -177,7 +179,7 @@ class Session(Inputs):
 
     def _traced(self, world: World) -> World:
         """With ``--verbose``, log every call to Kubernetes and restic."""
-        if not self.settings.flag("verbose"):
+        if not is_verbose(self.settings):
             return world
         from hasteward.cli.trace import traced
 

@@ -17,6 +17,11 @@ RETRY_STATUS = 75
 _BUSY = frozenset({"lease.held", "lease.lost", "lock.held"})
 
 
+def is_kubernetes_job() -> bool:
+    """Return whether this process is a Job that reports to the operator."""
+    return bool(os.environ.get(VARIABLE))
+
+
 def write_summary(answer: Envelope, console: Console) -> int:
     """Write the termination message if this is a Kubernetes Job, and return the process's exit status.
 

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from hasteward.domain.plan import Plan
 
 
 @dataclass(frozen=True, slots=True)
 class PhaseStarted:
-    """A named phase of the run begins."""
+    """A named phase of the run begins. For `routine`, see `StepDone`."""
 
     phase: str
     text: str
+    routine: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,10 +32,15 @@ class Progress:
 
 @dataclass(frozen=True, slots=True)
 class StepDone:
-    """A step is finished; `text` describes it."""
+    """A step is finished; `text` describes it.
+
+    A `routine` step, such as a compared checksum, is part of every successful run. Backups and restores print
+    it only with ``--verbose``. A step that explains a wait or changes live data is never routine.
+    """
 
     phase: str
     text: str
+    routine: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,11 +22,15 @@ class RepositoryInfo:
 
 @dataclass(frozen=True, slots=True)
 class Saved:
-    """A new snapshot. `size` is the number of bytes that restic read, `added` the repository's growth."""
+    """A new snapshot. `size` is the number of bytes that restic read.
+
+    `added` is the new data before compression. `stored` is the repository's growth, or None if it is unknown.
+    """
 
     snapshot_id: str
     size: int
     added: int
+    stored: int | None = None
 
 
 class SaveStream(Protocol):

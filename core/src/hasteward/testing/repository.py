@@ -130,4 +130,4 @@ class _FakeSave:
         self._repository.files[snapshot_id] = data
         snapshot = Snapshot(snapshot_id, self._time, self._path, self._tags, tree, len(data))
         self._repository.listed.append(snapshot)
-        return Saved(snapshot_id, len(data), len(data))
+        return Saved(snapshot_id, len(data), added=len(data), stored=len(data))

@@ -319,6 +319,18 @@ def test_a_wrong_password_exits_12_and_is_not_echoed(
     assert "not the one" not in told.value.message + told.value.hint
 
 
+def test_the_stored_size_is_the_growth_of_the_repository(
+    repository: ResticRepository, tags: SnapshotTags, location: Path
+) -> None:
+    with repository.save(PATH, tags, NOW, stall_seconds=20) as stream:
+        stream.write(b"".join(b"%0200d" % number for number in range(10_000)))
+        saved = stream.commit()
+
+    growth = sum(pack.stat().st_size for pack in location.glob("data/*/*"))
+    assert saved.stored == pytest.approx(growth, abs=1000)
+    assert saved.added > 10 * growth
+
+
 def test_the_lock_of_a_prune_that_was_killed_stops_no_backup(
     pruning: int, repository: ResticRepository, tags: SnapshotTags, location: Path
 ) -> None:

@@ -318,7 +318,10 @@ def test_a_held_snapshot_is_not_pruned(store: Store, open_at: Callable[..., Rest
 
     with repository.hold(oldest) as is_held:
         assert is_held()
-        assert store.prune(LAST_ONE, stall=6).status is ExitCode.REPOSITORY_LOCKED
+        blocked = store.prune(LAST_ONE, stall=6)
+
+    assert blocked.status is ExitCode.REPOSITORY_LOCKED
+    assert blocked.report().count("waiting for up to") == 1
 
     assert store.size() == size
     assert len(store.prune(LAST_ONE).result().removed) == 2

@@ -142,10 +142,19 @@ def test_a_run_that_does_not_watch_for_it_is_not_said_to_be_cancelled(clean_envi
 def test_there_is_per_cent_only_while_an_estimate_holds(
     about: int | None, share: float | None, then: str, percent: int | None, clean_environment: None
 ) -> None:
-    progress = {"type": "progress", "phase": "dump", "done": 50, "about": about, "share": share}
+    progress = {"type": "progress", "phase": "export", "done": 50, "about": about, "share": share}
 
     with Runs().create(record(1)) as file:
         file.write(f"{json.dumps(progress)}\n{json.dumps({'type': then})}\n".encode())
         (run,) = Runs().list()
 
     assert (run.progress and run.progress.percent) == percent
+
+
+def test_a_dump_has_no_percentage_of_the_size_on_disk(clean_environment: None) -> None:
+    with Runs().create(record(1)) as file:
+        file.write(b'{"type": "progress", "phase": "dump", "done": 36, "about": 100}\n')
+        (run,) = Runs().list()
+
+    assert run.progress
+    assert (run.progress.done, run.progress.percent) == (36, None)

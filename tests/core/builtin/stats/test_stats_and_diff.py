@@ -169,7 +169,7 @@ def test_check_shortens_long_lists() -> None:
 def test_check_reports_damage_that_affects_no_backup() -> None:
     data = whole(whole=False, findings=("lock 12: its file is damaged",), read=ShareData((), 0))
     assert next(iter(check(data, Paint()))) == (
-        "Damaged, but no backup is known to be hurt (2 backups); no data was read, only the structure"
+        "Damaged, but no backup is known to be affected (2 backups); no data was read, only the structure"
     )
 
 

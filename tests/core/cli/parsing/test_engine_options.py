@@ -177,6 +177,16 @@ def test_engines_can_have_different_options_of_the_same_name(cli: Any, one: Opti
     assert (one.given[0]["token"], two.given) == ("many", [{"token": 7}])
 
 
+def test_an_engine_keeps_its_own_option_named_quiet(cli: Any, config: Path) -> None:
+    engine = Optional("one", (OptionSpec("quiet", "Seconds without writes.", Kind.INTEGER),))
+    cli.entries = [Entry("one", engine)]
+    config.write_text("quiet = 3\n")
+
+    assert "triage: reading" in cli(*ONE, "--quiet", "5").err
+    assert cli(*ONE).code == 0
+    assert engine.given == [{"quiet": 5}, {"quiet": 3}]
+
+
 def test_an_option_may_be_named_like_a_keyword_of_python(cli: Any) -> None:
     engine = Optional("one", (OptionSpec("class", "Which."),))
     cli.entries = [Entry("one", engine)]

@@ -166,6 +166,8 @@ class Retries:
     def __init__(self) -> None:
         #: called with each new reason; set by whoever wants to know of retries
         self.tell: Callable[[str], None] = lambda _: None
+        #: called with a message when a command begins to wait for another process's lock
+        self.on_lock_wait: Callable[[str], None] = lambda _: None
         self._reported: set[str] = set()
 
     def heard(self, reason: str) -> None:
@@ -211,9 +213,9 @@ def _error_from_status(
             by = f" by {redact(holder[1])}" if holder else ""
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
-                hint="run it again when the other restic has ended; if that is dead, a run removes its lock"
-                " once it is 30 minutes old; restic's `unlock --remove-all` does so sooner, but also removes"
-                " the locks of running programs",
+                hint="a prune needs the repository to itself, so run this again when the other command has"
+                " ended; if that command was killed, hasteward removes its lock after 30 minutes; restic's"
+                " `unlock --remove-all` does so sooner, but also removes the locks of running programs",
             )
         case code if code == _WRONG_PASSWORD:
             return WrongPassword(
@@ -305,7 +307,7 @@ def _error_from_message(message: str, reason: str, doing: str) -> HastewardError
     if _DENIED.search(reason):
         return PermissionDenied(
             message,
-            hint="check the backend's credentials and the rights on the repository",
+            hint="check the backend's credentials and their privileges on the repository",
             code="restic.denied",
         )
     if UNREACHABLE.search(reason):

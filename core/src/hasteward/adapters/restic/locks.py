@@ -33,12 +33,17 @@ def run_locking(
     """
     deadline = time.monotonic() + launcher.patience / 2
     retry_flags: list[str] = []
+    is_waiting = False
     while True:
         try:
             return launcher.run([*arguments, *retry_flags], doing=doing)
-        except RepositoryLocked:
-            if time.monotonic() >= deadline:
+        except RepositoryLocked as error:
+            seconds_left = deadline - time.monotonic()
+            if seconds_left <= 0:
                 raise
+            if not is_waiting:
+                launcher.retries.on_lock_wait(f"waiting for up to {seconds_left:.0f} s: {error.message}")
+                is_waiting = True
         # each time, because the lock of a killed process only becomes stale once its parent has reaped it
         remove_stale(launcher)
         if recheck is None:

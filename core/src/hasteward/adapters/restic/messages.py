@@ -29,6 +29,7 @@ class SummaryMessage(BaseModel):
     snapshot_id: str = ""
     total_bytes_processed: int
     data_added: int = 0
+    data_added_packed: int | None = None
 
 
 class StatusMessage(BaseModel):

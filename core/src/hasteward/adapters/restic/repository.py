@@ -121,6 +121,10 @@ class ResticRepository:
         """Call `tell` with the reason whenever restic has to retry."""
         self.launcher.retries.tell = tell
 
+    def on_lock_wait(self, report: Callable[[str], None]) -> None:
+        """Call `report` with a message when a command begins to wait for another process's lock."""
+        self.launcher.retries.on_lock_wait = report
+
     @property
     def _for_small_files(self) -> Launcher:
         """The launcher for listings and manifests, with more connections to an object store.

@@ -88,7 +88,8 @@ class ResticSaveStream:
         try:
             self._connect()
         except RepositoryLocked:
-            # the lock may be that of a dead prune; restic has read nothing yet, so it can be restarted
+            # The lock may be that of a dead prune; restic has read nothing yet, so it can be restarted.
+            # A live prune is not waited for, because the dump already holds its locks in the database.
             self._process.end(0)
             locks.remove_stale(self._launcher)
             self._process, self._pipes = self._start()
@@ -166,7 +167,7 @@ class ResticSaveStream:
         snapshot = summary.snapshot_id if summary else ""
         size = summary.total_bytes_processed if summary else 0
         if outcome.status == 0 and summary and snapshot and size == self._written:
-            return Saved(snapshot, size, summary.data_added)
+            return Saved(snapshot, size, summary.data_added, summary.data_added_packed)
         if not snapshot:
             if outcome.status != 0:
                 raise self._store_error(self._process.failure(self._doing, self._launcher.location))

@@ -95,7 +95,9 @@ def _save(
             hint="run this as a user who may read these files, or leave them out of the backup",
             code="backup.unread",
         )
-    return Saved(summary.snapshot_id, summary.total_bytes_processed, summary.data_added)
+    return Saved(
+        summary.snapshot_id, summary.total_bytes_processed, summary.data_added, summary.data_added_packed
+    )
 
 
 def incomplete_reasons(stderr: str, paths: Sequence[str]) -> list[str]:

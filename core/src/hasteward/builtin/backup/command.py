@@ -6,10 +6,11 @@ import re
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.command import WORK_CODES, Command, Verbosity, Work
 from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
 from hasteward.cli.shared.hooks import AROUND_BACKUP
+from hasteward.cli.shared.output import is_verbose
 from hasteward.cli.shared.selection import MAY_SHRINK
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
@@ -158,7 +159,7 @@ def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None)
 def _work(inputs: Inputs) -> Work:
     """Build the request for a dump or a native backup. Raises InvalidInput for flags that conflict."""
     from hasteward.builtin.backup.request import NativeBackupRequest
-    from hasteward.builtin.backup.text import backup
+    from hasteward.builtin.backup.text import backup, has_no_open_gap
 
     cluster = inputs.cluster()
     instance = inputs.settings.integer("instance")
@@ -173,14 +174,20 @@ def _work(inputs: Inputs) -> Work:
         )
     if is_dump:
         request = _dump_request(inputs, cluster, instance)
-        return Work(_add_hooks(request, inputs), partial(backup, members=inputs.has_triage(cluster)))
+        text = partial(backup, members=inputs.has_triage(cluster), verbose=is_verbose(inputs.settings))
+        return Work(_add_hooks(request, inputs), text, verbosity=Verbosity.BRIEF, is_all_well=has_no_open_gap)
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",
             hint="omit -i",
             code="setting.conflict",
         )
-    return Work(_add_hooks(NativeBackupRequest(cluster), inputs), backup)
+    return Work(
+        _add_hooks(NativeBackupRequest(cluster), inputs),
+        backup,
+        verbosity=Verbosity.BRIEF,
+        is_all_well=has_no_open_gap,
+    )
 
 
 COMMAND = Command(

@@ -46,7 +46,10 @@ class NativeData(Result):
 
 @dataclass(frozen=True, slots=True)
 class BackupData(Result):
-    """The new snapshot. `added` is how much the repository has grown. In a dry run, the ids are empty.
+    """The new snapshot. In a dry run, the ids are empty.
+
+    `added` is the size of the new data before compression. `stored` is the space that this data takes in the
+    repository, or null if that is unknown.
 
     `shrunk_from` is the usual size if this backup is much smaller (exit status 5), else null. `native` is
     null unless ``--method native`` was given; then there is no snapshot, and its fields are empty.
@@ -78,6 +81,7 @@ class BackupData(Result):
     gaps: tuple[GapData, ...] = ()
     dropped: tuple[str, ...] = ()
     baseline: str = ""
+    stored: int | None = None
 
     @property
     def status(self) -> ExitCode:
@@ -149,6 +153,7 @@ class BackupData(Result):
             "member": self.member,
             "size": self.size,
             "added": self.added,
+            "stored": self.stored,
             "seconds": self.seconds,
             "shrunkFrom": self.shrunk_from,
         }
@@ -212,6 +217,7 @@ class BackupRequest:
             member=result.member,
             size=result.size,
             added=result.added,
+            stored=result.stored,
             sections=result.sections,
             seconds=result.seconds,
             dry_run=result.dry_run,

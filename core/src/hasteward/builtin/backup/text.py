@@ -17,10 +17,11 @@ if TYPE_CHECKING:
     from hasteward.builtin.backup.request import BackupData, NativeData
 
 
-def backup(data: BackupData, paint: Paint, *, members: bool = True) -> Iterable[str]:
+def backup(data: BackupData, paint: Paint, *, members: bool = True, verbose: bool = False) -> Iterable[str]:
     """Yield the new snapshot, the command that restores it, and its gaps.
 
-    `members` is False for a source without members, such as a single server or a directory.
+    `members` is False for a source without members, such as a single server or a directory. `verbose` adds
+    the snapshot's path and how it was proven.
     """
     if data.dry_run:
         yield from dry_run(data.plan, paint)
@@ -29,7 +30,7 @@ def backup(data: BackupData, paint: Paint, *, members: bool = True) -> Iterable[
         yield from _native(data, data.native, paint)
         return
     yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
-    yield from facts(_snapshot_facts(data, paint, members=members))
+    yield from facts(_snapshot_facts(data, paint, members=members, verbose=verbose))
     gaps = [gap for gap in data.gaps if not gap.accepted and gap.code != INCOMPLETE and data.type == "backup"]
     has_lost_data = any(gap.lost or gap.code == SHRUNK for gap in gaps)
     if not has_lost_data:
@@ -42,16 +43,30 @@ def backup(data: BackupData, paint: Paint, *, members: bool = True) -> Iterable[
         yield from indented_hint(error.hint)
 
 
-def _snapshot_facts(data: BackupData, paint: Paint, *, members: bool) -> list[tuple[str, str]]:
+def has_no_open_gap(data: BackupData) -> bool:
+    """Return whether the backup lacks nothing, or only what the user has accepted."""
+    return all(gap.accepted for gap in data.gaps)
+
+
+def _snapshot_facts(data: BackupData, paint: Paint, *, members: bool, verbose: bool) -> list[tuple[str, str]]:
     """Return the snapshot's source, sizes and duration, as pairs of label and value."""
-    rows = [("path", data.path), ("member", data.member)] if members else [("from", data.member)]
-    layout = f"{counted(data.sections, 'section')}, each proven" if data.sections else "saved file by file"
-    rows.append(("size", f"{size(data.size)}: {layout}"))
+    rows = [("member" if members else "from", data.member), ("size", f"{size(data.size)} ({_growth(data)})")]
     if data.shrunk_from is not None:
         rows.append(("usual size", paint.warn(size(data.shrunk_from))))
-    rows.append(("added", f"{size(data.added)} new in the repository"))
+    if verbose:
+        layout = (
+            f"{counted(data.sections, 'section')}, each proven" if data.sections else "saved file by file"
+        )
+        rows += [("path", data.path), ("content", layout)]
     rows.append(("took", seconds(data.seconds)))
     return rows
+
+
+def _growth(data: BackupData) -> str:
+    """Describe what the backup has added. A PVC's Job of an earlier release reports no compressed size."""
+    if data.stored is None:
+        return f"{size(data.added)} new, before compression"
+    return f"{size(data.stored)} added to the repository"
 
 
 def _restore_hint(data: BackupData) -> str:

@@ -31,7 +31,7 @@ def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
     yield from _successor_notes(data, paint)
     yield from _open_gap_lines(data, paint, flag)
     if data.damage_found:
-        caveat = "backups that are newer than the last check may be hurt too"
+        caveat = "backups that are newer than the last check may be affected too"
         yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {caveat}"
         yield f"  next: hasteward check{flag}"
 

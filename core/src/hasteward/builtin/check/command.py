@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.command import STORE_CODES, Command, Verbosity, Work
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config.setting import Kind, lasting, per_run
 from hasteward.domain.errors import ExitCode
@@ -28,7 +28,9 @@ def _work(inputs: Inputs) -> Work:
 
     days = inputs.settings.integer("read_data_within")
     request = CheckRequest(inputs.repository(), days or 0, everything=inputs.settings.flag("read_data"))
-    return Work(request, check)
+    return Work(
+        request, check, verbosity=Verbosity.BRIEF, is_all_well=lambda data: data.whole and data.backups > 0
+    )
 
 
 COMMAND = Command(

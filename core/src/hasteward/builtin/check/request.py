@@ -166,7 +166,9 @@ class CheckRequest:
         records = CheckRecords(run, repository, self.repository.stall_seconds, before)
         share, again = self._shares(run, records)
         what = f"the structure and {share} of the data" if share.parts else "the structure"
-        run.recorder.emit(PhaseStarted("check", f"checking {what}{_AGAIN if records.packs else ''}"))
+        run.recorder.emit(
+            PhaseStarted("check", f"checking {what}{_AGAIN if records.packs else ''}", routine=True)
+        )
         subsets = _subsets(share) + _subsets(again) or [""]
         access, damage = examine(launcher, subsets, lambda count: run.recorder.emit(Progress("check", count)))
         broken = _affected_snapshots(run, launcher, damage, before)

@@ -45,7 +45,8 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
         yield f"{paint.bad('Damaged')}: {lost}; {_what_was_read(data)}"
         yield from _damaged_backups_table(data)
     else:
-        yield f"{paint.warn('Damaged')}, but no backup is known to be hurt ({count}); {_what_was_read(data)}"
+        unaffected = f"no backup is known to be affected ({count})"
+        yield f"{paint.warn('Damaged')}, but {unaffected}; {_what_was_read(data)}"
     yield ""
     yield "Backups that can be restored, as far as their data was read:"
     rows = [

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.command import STORE_CODES, Command, Verbosity, Work
 from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.setting import Kind, Setting
@@ -44,7 +44,8 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
             yield f"{paint.bad(target.location)}: {target.error.message}"
             yield from indented_hint(target.error.hint)
         elif not data.dry_run or not target.copied:
-            new = f"{len(target.copied)} copied ({size(target.size)})" if target.copied else "nothing new"
+            copied = f"{len(target.copied)} copied ({size(target.size)} uncompressed)"
+            new = copied if target.copied else "nothing new"
             existing = f", {target.there} already there" if target.there else ""
             yield f"{paint.good(target.location)}: {new}{existing}"
 
@@ -77,7 +78,7 @@ def _work(inputs: Inputs) -> Work:
         ),
         since=subtract_duration(inputs.execution.begun, within) if within else None,
     )
-    return Work(request, _text)
+    return Work(request, _text, verbosity=Verbosity.BRIEF, is_all_well=lambda _data: True)
 
 
 COMMAND = Command(

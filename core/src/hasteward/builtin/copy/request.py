@@ -218,7 +218,7 @@ def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> 
         for part in missing.parts:
             sizes[part.id] = part.size or 0
     total = sum(sizes.values())
-    run.recorder.emit(PhaseStarted("copy", str(target)))
+    run.recorder.emit(PhaseStarted("copy", str(target), routine=True))
     try:
         copy(
             launcher_of(source),
@@ -231,7 +231,7 @@ def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> 
         target.error = error
         run.recorder.emit(Warned("copy.failed", f"{target.location}: {error.message}"))
     else:
-        run.recorder.emit(StepDone("copy", f"copied {target}"))
+        run.recorder.emit(StepDone("copy", f"copied {target}", routine=True))
 
 
 def _require_arrived(copied: Sequence[MissingBackup], target_snapshots: Sequence[Snapshot]) -> None:

@@ -7,7 +7,7 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.command import STORE_CODES, Command, Verbosity, Work
 from hasteward.cli.flags import flags
 from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
@@ -171,7 +171,10 @@ def _work(inputs: Inputs) -> Work:
         if option.origin not in _UNSET:
             given_flags += flags(option)
     command = command_for(repository.location, repository.words, "prune", *given_flags)
-    return Work(request, partial(prune, command=command))
+    # The plan of a rebuild says that no backup can be restored meanwhile.
+    verbosity = Verbosity.CHANGES if request.rebuild_index else Verbosity.BRIEF
+    text = partial(prune, command=command)
+    return Work(request, text, verbosity=verbosity, is_all_well=lambda data: not data.choices)
 
 
 COMMAND = Command(

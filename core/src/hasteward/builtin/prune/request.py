@@ -411,7 +411,9 @@ class PruneRequest:
         removed = set(ids_to_remove)
         staying = [snapshot for snapshot in snapshots if snapshot.id not in removed]
         unneeded_before = self._unneeded_ids(run, retentions, staying)
-        run.recorder.emit(PhaseStarted("prune", f"{counted(len(ids_to_remove), 'snapshot')} to remove"))
+        run.recorder.emit(
+            PhaseStarted("prune", f"{counted(len(ids_to_remove), 'snapshot')} to remove", routine=True)
+        )
         refusal: HastewardError | None = None
         if ids_to_remove:
             try:

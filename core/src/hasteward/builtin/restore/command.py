@@ -15,9 +15,10 @@ from hasteward.builtin.restore.scratch import (
     SCRATCH_STORAGE_CLASS,
     scratch_options,
 )
-from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.command import WORK_CODES, Command, Verbosity, Work
 from hasteward.cli.parsing.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import CLUSTER, CONFIRM, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
+from hasteward.cli.shared.output import is_verbose
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode
 
@@ -201,7 +202,8 @@ def _work(inputs: Inputs) -> Work:
         selection=selection,
         owner=settings.text(OBJECT.name),
     )
-    return Work(request, partial(restore, has_triage=inputs.has_triage(cluster)))
+    text = partial(restore, has_triage=inputs.has_triage(cluster), verbose=is_verbose(settings))
+    return Work(request, text, verbosity=Verbosity.CHANGES)
 
 
 COMMAND = Command(

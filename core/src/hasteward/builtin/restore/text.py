@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterable
 from datetime import datetime
@@ -16,11 +17,16 @@ if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData
     from hasteward.builtin.restore.request import PointInTimeData, RestoreData
 
+#: how engines report a matching checksum; their other checks say something about the restored data
+_CHECKSUM = re.compile(r"digest verified|verified by digest")
 
-def restore(data: RestoreData, paint: Paint, *, has_triage: bool = True) -> Iterable[str]:
+
+def restore(
+    data: RestoreData, paint: Paint, *, has_triage: bool = True, verbose: bool = False
+) -> Iterable[str]:
     """Yield what was restored, kept, checked and skipped, and the next commands; or the plan of a dry run.
 
-    `has_triage` says that the engine supports triage, which is then suggested.
+    `has_triage` says that the engine supports triage, which is then suggested. `verbose` adds the checksums.
     """
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
@@ -36,7 +42,7 @@ def restore(data: RestoreData, paint: Paint, *, has_triage: bool = True) -> Iter
     yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
     yield from (f"  live now: {text}" for text in data.restored)
     yield from (f"  kept:     {text}" for text in data.kept)
-    yield from (f"  checked:  {text}" for text in data.checks)
+    yield from (f"  checked:  {text}" for text in data.checks if verbose or not _CHECKSUM.search(text))
     yield from (f"  off:      {text}" for text in data.switched_off)
     for skipped in data.skipped:
         yield f"  skipped:  {skipped.title}: {skipped.reason}"

@@ -28,6 +28,7 @@ from typing import Any, BinaryIO, Literal
 from hasteward.adapters.files import try_lock
 from hasteward.app.output.document import Result, dumps
 from hasteward.app.output.results import ErrorData
+from hasteward.app.output.steps import stream_total
 from hasteward.app.state import state_folder, unwritable
 from hasteward.cli.catalog import installed
 from hasteward.cli.session import RECORD_VARIABLE
@@ -310,7 +311,7 @@ class RunProgress(Result):
     """The bytes that the current `phase` has transferred.
 
     `percent` is the engine's own estimate if it reports one, else the share of the expected `about` bytes.
-    Both are null if there is no estimate, or it was exceeded.
+    Both are null if the total is unknown, as for a dump, or was exceeded.
     """
 
     phase: str
@@ -331,7 +332,7 @@ def progress_in(lines: Sequence[Mapping[str, Any]]) -> RunProgress | None:
         if line.get("type") == "progress":
             phase = line["phase"]
             done = line["done"]
-            about = line["about"]
+            about = stream_total(phase, line["about"])
             if share := line.get("share"):
                 return RunProgress(phase, done, None, int(100 * share))
             if about and done <= about:

@@ -13,7 +13,7 @@ from hasteward.builtin.restore.scratch import (
     SCRATCH_STORAGE_CLASS,
     scratch_options,
 )
-from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.command import WORK_CODES, Command, Verbosity, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
 from hasteward.config.setting import Kind, Setting, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
@@ -81,6 +81,10 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
     yield from (f"Of {other}" for other in data.others)
 
 
+def _is_verified(data: VerifyData) -> bool:
+    return data.verdict == "verified"
+
+
 def _work(inputs: Inputs) -> Work:
     """Build the request to test a snapshot, or with ``--method native`` the database's own archive."""
     from hasteward.builtin.verify.request import VerifyRequest
@@ -105,11 +109,12 @@ def _work(inputs: Inputs) -> Work:
                 code="setting.conflict",
             )
         repository = inputs.repository() if settings.text("backups_path") else None
-        return Work(NativeVerifyRequest(inputs.cluster(), repository, options), _text)
+        native = NativeVerifyRequest(inputs.cluster(), repository, options)
+        return Work(native, _text, verbosity=Verbosity.BRIEF, is_all_well=_is_verified)
     request = VerifyRequest(
         inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()
     )
-    return Work(request, _text)
+    return Work(request, _text, verbosity=Verbosity.BRIEF, is_all_well=_is_verified)
 
 
 COMMAND = Command(

@@ -82,7 +82,7 @@ class NativeVerifyRequest:
             with planned.start() as server:
                 last_commit = server.last_commit.time
                 recovered_at = run.clock.monotonic()
-                context.reporter.emit(PhaseStarted("verify", "reading the recovered data"))
+                context.reporter.emit(PhaseStarted("verify", "reading the recovered data", routine=True))
                 server.dump(_DiscardingSink(), DumpOptions())
         return VerifyData(
             cluster=ClusterData.of(cluster),

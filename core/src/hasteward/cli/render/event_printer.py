@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime
 
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line
+from hasteward.app.output.steps import CurrentStep, stream_total
 from hasteward.app.recorder import Recorder
 from hasteward.cli import common_text
+from hasteward.cli.command import Verbosity
 from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
@@ -17,8 +20,9 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
-#: Warnings that even a quiet run prints, because its result does not mention them.
-_SHOWN_WHEN_QUIET = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
+#: The only warnings that ``run --due --quiet`` prints before a job starts. Cron would mail the others, such
+#: as a remark on the configuration file, every five minutes.
+_SHOWN_WHEN_IDLE = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
 
 
 class EventPrinter(Recorder):
@@ -50,21 +54,55 @@ class EventPrinter(Recorder):
         #: the text with which each phase has started last; phases can be nested
         self._started: dict[str, str] = {}
         self._previous: Event | None = None
-        #: print only the warnings in `_SHOWN_WHEN_QUIET`
+        self.step = CurrentStep()
+        self.verbosity = Verbosity.ALL_STEPS
+        #: print only warnings, and plans that need a confirmation
         self.quiet = False
+        #: a timer starts this command every few minutes, mostly with nothing to do
+        self.is_polling = False
 
     def show(self, event: Event, line: Line) -> None:
         """Print an event in the requested format. `line` is the same event in its form for JSON output."""
-        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_SHOWN_WHEN_QUIET)):
-            return
+        self.step.follow(event)
         if self._console.mode is OutputMode.JSONL:
             if self._is_due(event, _JSONL_SECONDS):
                 self._console.answer([dumps(line)])
+        elif self.quiet and not self._needs_attention(event):
+            return
         elif self._console.structured:
             if self._is_due(event, _LOG_SECONDS):
                 self._console.log("warning" if isinstance(event, Warned) else "info", line)
-        else:
+        elif not self._is_routine(event):
             self._print_text(event)
+        elif isinstance(event, PhaseStarted):
+            self._meter.announce(event)
+
+    def _needs_attention(self, event: Event) -> bool:
+        """Return whether the event is printed even with ``--quiet``."""
+        if isinstance(event, Warned):
+            is_idle = self.is_polling and not self.step.text
+            return not is_idle or event.code.startswith(_SHOWN_WHEN_IDLE)
+        return isinstance(event, Planned) and bool(event.plan.gives_up)
+
+    def _is_routine(self, event: Event) -> bool:
+        """Return whether the command's verbosity leaves the event out of the text."""
+        match self.verbosity, event:
+            case Verbosity.BRIEF, Planned(plan):
+                return not plan.gives_up
+            case Verbosity.BRIEF, PhaseStarted(phase="restore") | StepDone(phase="restore"):
+                return True  # such a command restores only into a scratch server
+            case Verbosity.BRIEF | Verbosity.CHANGES, PhaseStarted(routine=True) | StepDone(routine=True):
+                return True
+            case _:
+                return False
+
+    def show_failed_step(self, subject: str, step: str) -> None:
+        """Print in which `step` a command or job has failed, unless all steps were printed."""
+        if self._console.mode is OutputMode.JSONL or self._console.structured:
+            return
+        if step and (self.quiet or self.verbosity is not Verbosity.ALL_STEPS):
+            self.close()
+            self._console.note(f"{subject} stopped at step: {step}")
 
     def hide(self, secret: str) -> None:
         """Hide a secret in all output."""
@@ -86,7 +124,7 @@ class EventPrinter(Recorder):
     def _print_text(self, event: Event) -> None:
         """Print an event for people, on standard error."""
         if isinstance(event, Progress):
-            self._meter.update(event)
+            self._meter.update(replace(event, about=stream_total(event.phase, event.about)))
             return
         self._meter.close()
         previous = self._previous

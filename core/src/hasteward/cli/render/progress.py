@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
 from hasteward.cli.render.units import seconds
-from hasteward.domain.events import Progress
+from hasteward.domain.events import PhaseStarted, Progress
 from hasteward.domain.units import size
 
 if TYPE_CHECKING:
@@ -23,6 +23,9 @@ _BASIS_SHARE = 0.05
 
 class Meter(Protocol):
     """Shows the progress of one phase after the other."""
+
+    def announce(self, event: PhaseStarted) -> None:
+        """Show a phase whose start is not printed, without leaving a line behind."""
 
     def update(self, event: Progress) -> None:
         """Show the new progress."""
@@ -54,31 +57,39 @@ def _time_left(share: float, taken: float) -> str:
     return f", {seconds(taken * (1 - share) / share)} left"
 
 
+def _starts_transfer(event: Progress, previous: Progress | None) -> bool:
+    """Return whether `event` begins a new transfer, from whose start the speed is measured."""
+    if previous is None:
+        return True
+    # With a share already done, the phase only resumes, and keeps its start time.
+    return not event.share and (event.phase != previous.phase or event.done < previous.done)
+
+
 class LineMeter:
     """Passes a line of progress to `say` every ten seconds, for output that is not a terminal."""
 
     def __init__(self, say: Callable[[str], None], monotonic: Callable[[], float]) -> None:
         self._say = say
         self._monotonic = monotonic
-        self._phase = ""
+        self._previous: Progress | None = None
         self._begun = self._shown = 0.0
+
+    def announce(self, event: PhaseStarted) -> None:
+        """Do nothing, because a printed line cannot be removed."""
 
     def update(self, event: Progress) -> None:
         """Print a line if ten seconds have passed."""
         now = self._monotonic()
-        if event.phase != self._phase:
-            self._phase = event.phase
-            # With a share already done, the phase only resumes after a message, and keeps its start time.
-            if not event.share:
-                self._begun = self._shown = now
+        if _starts_transfer(event, self._previous):
+            self._begun = self._shown = now
+        self._previous = event
         if now - self._shown < _EVERY_SECONDS:
             return
         self._shown = now
         self._say(f"{event.phase}: {format_progress(event, now - self._begun)}")
 
     def close(self) -> None:
-        """End the phase."""
-        self._phase = ""
+        """Do nothing, because there is no line to remove."""
 
 
 class LiveMeter:
@@ -91,18 +102,25 @@ class LiveMeter:
         self._bar: RichProgress | None = None
         self._task: TaskID | None = None
         self._phase = ""
+        self._previous: Progress | None = None
+
+    def announce(self, event: PhaseStarted) -> None:
+        """Show the phase's text until there is progress."""
+        self._draw(event.phase, self._console.clean(event.text))
 
     def update(self, event: Progress) -> None:
         """Redraw the line."""
-        if event.phase != self._phase:
+        if _starts_transfer(event, self._previous):
+            self._begun = self._monotonic()
+        self._previous = event
+        self._draw(event.phase, format_progress(event, self._monotonic() - self._begun))
+
+    def _draw(self, phase: str, text: str) -> None:
+        if phase != self._phase:
             self.close()
-            self._start(event.phase)
-            # With a share already done, the phase only resumes after a message, and keeps its start time.
-            if not event.share:
-                self._begun = self._monotonic()
+            self._start(phase)
         if self._bar is not None and self._task is not None:
-            text = format_progress(event, self._monotonic() - self._begun)
-            self._bar.update(self._task, completed=event.done, total=event.about, about=text)
+            self._bar.update(self._task, about=text)
 
     def _start(self, phase: str) -> None:
         # importing rich takes 80 ms, so do it only if there is progress to show

@@ -23,7 +23,7 @@ from hasteward.cli.shared.cluster import (
     WATCH,
     YES,
 )
-from hasteward.cli.shared.output import BASIC
+from hasteward.cli.shared.output import BASIC, QUIET
 from hasteward.cli.shared.repository import REPOSITORY, SNAPSHOT
 from hasteward.cli.shared.selection import DATABASE, PART, SELECTION, TABLE
 
@@ -58,8 +58,12 @@ __all__ = [
 
 #: settings whose flags may also precede the command
 COMMON = tuple(dict.fromkeys((*CLUSTER, *REPOSITORY, *BASIC)))
-#: all shared settings by name
-SHARED = {setting.name: setting for setting in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH, CONTAINERS)}
+#: the shared settings whose names no plugin may use
+SHARED = {
+    setting.name: setting
+    for setting in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH, CONTAINERS)
+    if setting != QUIET
+}
 
 
 def secret_variables(plugins: Plugins) -> set[str]:

@@ -2,8 +2,20 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 
+if TYPE_CHECKING:
+    from hasteward.config.resolve import Settings
+
+#: Plugins could use this name before core did. So it is not reserved, and a plugin's option replaces it.
+QUIET = lasting(
+    "quiet",
+    Kind.BOOLEAN,
+    "Print only problems: warnings, gaps and errors. Listings, reports and a restore's result still appear.",
+    short="-q",
+)
 #: for every command
 BASIC = (
     lasting(
@@ -38,9 +50,10 @@ BASIC = (
     lasting(
         "verbose",
         Kind.BOOLEAN,
-        "Print more on standard error, and the traceback of an internal error.",
+        "Also print every step, checksum and setting, and the traceback of an internal error.",
         short="-v",
     ),
+    QUIET,
     per_run(
         "config",
         Kind.TEXT,
@@ -51,3 +64,19 @@ BASIC = (
     ),
 )
 METRICS_PORT = lasting("metrics_port", Kind.INTEGER, "Port of /metrics.", default=8080, metavar="PORT")
+
+
+def is_quiet(settings: Settings) -> bool:
+    """Return whether only problems are printed. ``--verbose`` wins, unless only ``--quiet`` was typed."""
+    if QUIET.name not in settings:
+        return False
+    quiet = settings.resolved(QUIET.name)
+    if quiet.setting != QUIET or not quiet.value:
+        return False
+    verbose = settings.resolved("verbose")
+    return not verbose.value or (quiet.origin.is_particular and not verbose.origin.is_particular)
+
+
+def is_verbose(settings: Settings) -> bool:
+    """Return whether all details are printed."""
+    return "verbose" in settings and settings.flag("verbose") and not is_quiet(settings)

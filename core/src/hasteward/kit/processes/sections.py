@@ -245,7 +245,9 @@ class SectionWriter:
         require_end(started.what, started.place, digest.tail, end_marker)
         length = self._sink.position - offset
         self._add_section(kind, name, offset=offset, length=length, digest=digest, closing=closing)
-        self._context.reporter.emit(StepDone("dump", f"{kind} {name}: {length} bytes, digest compared"))
+        self._context.reporter.emit(
+            StepDone("dump", f"{kind} {name}: {length} bytes, digest compared", routine=True)
+        )
         return proof.said
 
     @contextlib.contextmanager

@@ -204,7 +204,7 @@ class Workers:
             piece.work()
             if piece.name:
                 text = f"{piece.name}: {clock.monotonic() - begun:.2f} s"
-                self._context.reporter.emit(StepDone("restore", text))
+                self._context.reporter.emit(StepDone("restore", text, routine=True))
         except BaseException as error:  # noqa: BLE001  raised in the reading thread
             self._fail(error)
         with self._changed:

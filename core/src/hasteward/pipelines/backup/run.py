@@ -78,7 +78,7 @@ class BackupOptions:
 class BackupResult:
     """The result of a backup.
 
-    Sizes are in bytes; `added` is the new data in the repository before compression. `shrunk_from` is the
+    Sizes are in bytes; `added` is the new data before compression, `stored` after it. `shrunk_from` is the
     usual size if this dump is much smaller, otherwise None. `incomplete` names databases, as in `Snapshot`.
     Of these, the databases in `left_out` could not be dumped at all, and those in `changing` may lack rows.
     """
@@ -99,6 +99,7 @@ class BackupResult:
     gaps: tuple[BackupGap, ...] = ()
     dropped: tuple[str, ...] = ()
     baseline: str = ""
+    stored: int | None = None
 
 
 def dry_run_result(*, path: str = "", member: str = "") -> BackupResult:
@@ -129,7 +130,9 @@ def backup(
     context = replace(context, databases=options.selection.databases)
     identity = read_identity(engine, context, cluster)
     info = repository.open()
-    context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
+    context.reporter.emit(
+        StepDone("repository", f"repository {info.id[:10]} at {info.location} is open", routine=True)
+    )
     context = with_shared_host(engine, context, cluster, reading=True)
     with guarded(context, lock=cluster) as leased:
         cluster_ids = identity.identifiers if identity else {}
@@ -270,7 +273,7 @@ def save_proven(
         if proof.planned_only:
             return dry_run_result(path=path, member=proof.member)
         saved, manifest = sink.commit(proof)
-        context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
+        context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved", routine=True))
         seconds = context.clock.monotonic() - begun
     comparison.finish()
     _warn_of_damage(context, comparison.seen)
@@ -285,6 +288,7 @@ def save_proven(
         member=proof.member,
         size=saved.size,
         added=saved.added,
+        stored=saved.stored,
         sections=len(proof.sections),
         seconds=round(seconds, 3),
         shrunk_from=comparison.shrunk_from,

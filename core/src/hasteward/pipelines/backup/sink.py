@@ -257,7 +257,9 @@ class SnapshotSink:
         data_stream = self._open_data()
         data_stream.end()
         context.reporter.emit(Progress("dump", self.position, self.position))
-        context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
+        context.reporter.emit(
+            PhaseStarted("proof", "every section is proven; writing the manifest", routine=True)
+        )
         self._compare_and_retag(manifest, proof)
         saved_manifest = self._save_manifest(manifest)
         return data_stream.commit(), saved_manifest
@@ -269,7 +271,9 @@ class SnapshotSink:
         if not tree:
             raise Unproven(f"snapshot {saved.snapshot_id[:8]} is not listed", code="proof.no_snapshot")
         self._context.reporter.emit(Progress("dump", saved.size, saved.size))
-        self._context.reporter.emit(PhaseStarted("proof", "every file was read; writing the manifest"))
+        self._context.reporter.emit(
+            PhaseStarted("proof", "every file was read; writing the manifest", routine=True)
+        )
         self.comparison.take_listing(listed)
         manifest = replace(manifest, size=saved.size, tree=tree)
         self._compare_and_retag(manifest, proof)

@@ -151,7 +151,7 @@ class RestoreTestRun:
         context = self.context
         snapshot = self.entry.snapshot
         context.reporter.emit(
-            PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}, and comparing")
+            PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}, and comparing", routine=True)
         )
         source = StoredTree(context, self.repository, snapshot, lambda: self.manifest)
         source.verify = True
@@ -164,7 +164,7 @@ class RestoreTestRun:
         """Restore a dump into `server`, dump the server again, and compare the objects in the two dumps."""
         context = self.context
         snapshot = self.entry.snapshot
-        context.reporter.emit(PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}"))
+        context.reporter.emit(PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}", routine=True))
         stored = server.inventory()
         stall = context.tuning.stall_seconds
         with self.repository.read(snapshot.id, snapshot.path, stall_seconds=stall) as chunks:
@@ -177,8 +177,8 @@ class RestoreTestRun:
             seconds = round(context.clock.monotonic() - begun, 3)
             # read the sections that the restore did not need: they are compared too
             deque(recorded_chunks, maxlen=0)
-        context.reporter.emit(StepDone("verify", f"restored in {seconds:.1f} s"))
-        context.reporter.emit(PhaseStarted("verify", "reading it back, and comparing"))
+        context.reporter.emit(StepDone("verify", f"restored in {seconds:.1f} s", routine=True))
+        context.reporter.emit(PhaseStarted("verify", "reading it back, and comparing", routine=True))
         restored = _InventorySink(context, server.inventory(), self.manifest.size)
         proof = server.dump(restored)
         # No proof means that the data has loaded, but cannot be read back without a key (it is sealed).

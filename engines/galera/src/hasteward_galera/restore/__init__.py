@@ -107,7 +107,7 @@ class _Members:
         text = f"{listed(tuple(sums))} have equal checksums of {counted(len(sums[first]), 'table')}"
         if sequences:
             text += f", and agree on {counted(len(sequences), 'sequence')}"
-        context.reporter.emit(StepDone("restore", text))
+        context.reporter.emit(StepDone("restore", text, routine=True))
         return [text]
 
     def _query_all(self, context: EngineContext, queries: Iterable[str]) -> dict[str, list[str]]:

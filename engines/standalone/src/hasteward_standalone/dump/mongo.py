@@ -238,7 +238,7 @@ def write(
     if contents.reached and (begun - contents.reached).total_seconds() > LAG_SECONDS:
         why = f"the oplog of this member ends at {contents.reached:%Y-%m-%d %H:%M} UTC"
         context.reporter.emit(stale("lag", why, "let it catch up"))
-    context.reporter.emit(StepDone("dump", f"archive: {sink.position} bytes, digest compared"))
+    context.reporter.emit(StepDone("dump", f"archive: {sink.position} bytes, digest compared", routine=True))
     section = Section("archive", "", 0, sink.position, Algorithm.SHA256, digest.hexdigest())
     return DumpProof(str(client), listing.version, (section,), contents.catalog(selector))
 

@@ -130,7 +130,7 @@ def test_a_flag_in_a_hint_is_explained_by_its_key_in_the_job(machine: Machine) -
     machine.cli.toy.trouble = broken
     keys = {line.strip() for line in machine("nightly").out.splitlines() if "job's table" in line}
 
-    assert keys == {"hint: in the job's table, --exclude-database is the key exclude_database"}
+    assert keys == {"hint: in the job's config section, --exclude-database is the key exclude_database"}
 
 
 def test_the_error_hook_is_told_which_job_has_failed_and_why(

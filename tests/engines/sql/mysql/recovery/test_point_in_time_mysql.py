@@ -172,7 +172,8 @@ def test_the_lock_holds_writes_back_and_ends_without_its_run(site: LoggedSite) -
     waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%global read lock'"
     write = "SET lock_wait_timeout = {}; UPDATE a.t SET n = n + 1"
     with running(site, "SELECT SLEEP(500) FROM a.t"), around_each_dump(site, before=write.format(1)):
-        assert re.search("writes wait .* position in the binary log: log", back_up(site, "--binlog-lock"))
+        output = back_up(site, "--binlog-lock", "--verbose")
+        assert re.search("writes wait .* position in the binary log: log", output)
         command = shlex.join(["hasteward", "backup", "--binlog-lock", *site.flags])
         pid_file = site.tool.folder / "run.pid"
         with ThreadPoolExecutor(1) as pool:
@@ -258,7 +259,7 @@ def test_a_backup_needs_no_further_privilege(site: LoggedSite) -> None:
     keeper = (*site.flags[:-2], "--db-user", "keeper")
     output = " ".join(site.tool.said("backup", *keeper).split())
     site.sql(re.findall(r"GRANT REPLICATION CLIENT.*?`%`", output)[0])
-    assert "position in the binary log: log." in site.tool.said("backup", *keeper)
+    assert "position in the binary log: log." in site.tool.said("backup", *keeper, "--verbose")
 
 
 @pytest.mark.long
@@ -266,7 +267,7 @@ def test_a_missing_mysqlbinlog_is_named_beforehand(site: LoggedSite) -> None:
     program = site.server.path / "mysqlbinlog"
     program.unlink()
     try:
-        assert "position in the binary log: log." in back_up(site)
+        assert "position in the binary log: log." in back_up(site, "--verbose")
         assert "mysqlbinlog is not installed" in site.said("doctor")
         assert "--db-host HOST" in site.refusal(status=4)
     finally:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.hosts.jobs.settings import DUE, FAILED, ONLY, PARALLEL, QUIET, TIMING
+from hasteward.builtin.hosts.jobs.settings import DUE, FAILED, ONLY, PARALLEL, TIMING
 from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import DRY_RUN
+from hasteward.cli.shared.output import QUIET
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -32,7 +33,10 @@ COMMAND = Command(
         ExitCode.REFUSED: "no job was started, because a hook refused or another run is already running"
         " these jobs",
     },
-    notes={"dry_run": "Check and plan every job, print the plans, change nothing."},
+    notes={
+        "quiet": "Print only failures and gaps. `get runs` has the log.",
+        "dry_run": "Check and plan every job, print the plans, change nothing.",
+    },
     data="hasteward.builtin.hosts.jobs.results:JobsData",
     metrics="hasteward.builtin.hosts.jobs.text:metrics",
     examples=("hasteward run backup prune --dry-run", "hasteward run --due --quiet"),

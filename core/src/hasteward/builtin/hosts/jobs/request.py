@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.report import as_hasteward_error, envelope, report
 from hasteward.app.output.results import Envelope
+from hasteward.app.output.steps import CurrentStep
 from hasteward.builtin.backup.after_hook import run_pending_hooks
 from hasteward.builtin.hosts.jobs.results import (
     Job,
@@ -142,7 +143,12 @@ class _JobRunner:
         """Let these jobs fail with `error` instead of running. With `remember`, their history records it."""
         for index in indexes:
             failing_job = replace(self._jobs[index], request=error)
-            self._finish(index, self._run_in_process(failing_job), remember=remember)
+            self._announce(failing_job)
+            reporter = _JobReporter(self._run.recorder, failing_job)
+            self._finish(index, self._run_in_process(failing_job, reporter), remember=remember)
+
+    def _announce(self, job: Job) -> None:
+        self._run.recorder.emit(PhaseStarted("job", str(job), routine=True))
 
     def run_job(self, indexes: Sequence[int]) -> None:
         """Run one configured job between its hooks. `indexes` are its entries, per cluster and repository.
@@ -227,8 +233,18 @@ class _JobRunner:
         for index in indexes:
             if not self.interrupted:
                 self._run.recorder.reset_estimates()
-                with self._marked_as_running(self._jobs[index]):
-                    self._finish(index, self._run_in_process(self._jobs[index]))
+                reporter = _JobReporter(self._run.recorder, self._jobs[index], index)
+                self._run_job(reporter, self._run_in_process)
+
+    def _run_job(self, reporter: _JobReporter, start: Callable[[Job, _JobReporter], Envelope]) -> None:
+        """Announce the job of `reporter`, run it with `start`, and store its answer."""
+        job = reporter.job
+        with self._marked_as_running(job):
+            self._announce(job)
+            answer = start(job, reporter)
+            self._finish(reporter.index, answer)
+        if answer.data is None and not answer.success:
+            self._run.recorder.show_failed_step(str(job), reporter.step.text)
 
     def _marked_as_running(self, job: Job) -> AbstractContextManager[None]:
         """Return a context that marks the job as running, unless it keeps no history or this is a dry run."""
@@ -265,8 +281,7 @@ class _JobRunner:
                 if not self._stopping.is_set():
                     job = self._jobs[index]
                     reporter = _JobReporter(self._run.recorder, job, index, transferred, estimates)
-                    with self._marked_as_running(job):
-                        self._finish(index, self._run_in_child(job, reporter))
+                    self._run_job(reporter, self._run_in_child)
             finally:
                 submit()
                 finished[index].set()
@@ -284,15 +299,9 @@ class _JobRunner:
             self._stopping.set()
             wait()
 
-    def _run_in_process(self, job: Job, reporter: _JobReporter | None = None) -> Envelope:
-        """Run the job in this process and return its answer.
-
-        The start of the job is logged here, unless the caller has done that and passes its own `reporter`.
-        """
+    def _run_in_process(self, job: Job, reporter: _JobReporter) -> Envelope:
+        """Run the job in this process and return its answer."""
         outer = self._run
-        if reporter is None:
-            outer.recorder.emit(PhaseStarted("job", str(job)))
-        reporter = reporter or _JobReporter(outer.recorder, job)
         return job.start(outer.world, reporter, asked_by=outer.asked_by, dry_run=outer.dry_run)
 
     def _run_in_child(self, job: Job, reporter: _JobReporter) -> Envelope:
@@ -305,7 +314,6 @@ class _JobRunner:
         outer = self._run
         begun = self._run.clock.now()
         monotonic_start = self._run.clock.monotonic()
-        outer.recorder.emit(PhaseStarted("job", str(job)))
         can_use_child = outer.world.child_processes and not isinstance(job.request, HastewardError)
         pickled_job = pickle_job(job, outer, verbose=self._request.verbose) if can_use_child else None
         if pickled_job is None:
@@ -378,12 +386,14 @@ class _JobReporter:
     index: int = 0
     transferred: dict[int, int] | None = None
     estimates: dict[int, int] = field(default_factory=dict)
+    step: CurrentStep = field(default_factory=CurrentStep)
 
     def emit(self, event: Event) -> None:
         """Forward an event to the outer run, with the job's name before a warning.
 
         If several clusters run in parallel, texts name the cluster, and progress is summed over all of them.
         """
+        self.step.follow(event)
         about = self.job.cluster_name or self.job.repository_name
         if self.transferred is not None and len(self.transferred) > 1:
             if isinstance(event, Progress):

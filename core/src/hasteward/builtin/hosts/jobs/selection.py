@@ -20,8 +20,9 @@ from hasteward.builtin.hosts.jobs.state.former_clusters import FormerClusters
 from hasteward.builtin.hosts.jobs.state.history import KILLED, JobAttempt, JobHistory, next_time
 from hasteward.builtin.hosts.jobs.state.locks import JobLocks
 from hasteward.builtin.hosts.jobs.text import jobs_text
-from hasteward.cli.command import Work
+from hasteward.cli.command import Verbosity, Work
 from hasteward.cli.inputs import Inputs
+from hasteward.cli.shared.output import is_quiet, is_verbose
 from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 
@@ -219,8 +220,8 @@ def work_on(
     run.standing = partial(standing_keys, file)
     run.status_parts = partial(host_parts, inputs, file, is_idle=False)
     parallel = settings.integer("parallel") or 1
-    verbose = settings.flag("verbose")
+    verbose = is_verbose(settings)
     request = JobsRequest(
         [view.job for view in views], file.path, parallel, verbose, shared, alarm_of(settings)
     )
-    return Work(request, jobs_text(views, quiet=settings.flag("quiet")))
+    return Work(request, jobs_text(views, quiet=is_quiet(settings)), verbosity=Verbosity.BRIEF)

@@ -17,7 +17,6 @@ DUE = per_run(
     " file.",
 )
 FAILED = per_run("failed", Kind.BOOLEAN, "Run only the jobs that failed last time.")
-QUIET = per_run("quiet", Kind.BOOLEAN, "Print only failures and gaps. `get runs` has the log.", short="-q")
 PARALLEL = lasting(
     "parallel",
     Kind.INTEGER,

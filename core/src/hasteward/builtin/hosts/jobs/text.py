@@ -110,7 +110,7 @@ def key_hints(lines: Iterable[str], keys: Mapping[str, str]) -> list[str]:
     """
     hints = " ".join(line for line in lines if line.lstrip().startswith("hint: "))
     flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
-    return [f"hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]
+    return [f"hint: in the job's config section, {flag} is the key {keys[flag]}" for flag in flags]
 
 
 def _error_lines(answer: Envelope, paint: Paint) -> Iterator[str]:

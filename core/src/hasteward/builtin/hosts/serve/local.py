@@ -86,7 +86,7 @@ class _Service:
     def __init__(self, settings: Settings, run: Execution) -> None:
         """Load the configuration file, and set up the scheduler, locks and metrics that all runs share.
 
-        The flags --config, --log-format and --verbose of ``serve`` are passed on to every run.
+        The flags --config, --log-format, --verbose and --quiet of ``serve`` are passed on to every run.
         """
         self._run = run
         self._world = replace(run.world, loaded=run.plugins)
@@ -94,7 +94,7 @@ class _Service:
         passed_on = (
             settings.resolved(setting.name)
             for setting in BASIC
-            if setting.name in {"config", "log_format", "verbose"}
+            if setting.name in {"config", "log_format", "verbose", "quiet"}
         )
         self._flags: dict[str, Any] = {
             flag.setting.name: flag.value for flag in passed_on if flag.origin is Origin.FLAG

@@ -262,10 +262,12 @@ class Repositories:
         if facts.get("removed") or (wrote and status.get("snapshotCount") == 0):
             self._stats_timers.set(name, now)
         elif wrote:
+            # a Job of an earlier release reports only the size before compression
+            growth_key = "added" if facts.get("stored") is None else "stored"
             added = {
                 "snapshotCount": number_in(facts, "copied") if task.target else 1,
                 "totalSize": number_in(facts, "size"),
-                "deduplicatedSize": number_in(facts, "added"),
+                "deduplicatedSize": number_in(facts, growth_key),
             }
             self.update(name, {key: status[key] + more for key, more in added.items() if key in status})
 

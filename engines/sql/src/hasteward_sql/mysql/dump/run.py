@@ -92,7 +92,9 @@ def _write(
     `flag` is called with the schemas that a restore has left incomplete. `binlog_lock` allows a short pause
     of writes, to find the binary log position.
     """
-    context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}"))
+    context.reporter.emit(
+        PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}", routine=True)
+    )
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
     writer = SectionWriter(context, sink, server.algorithm)
     attempts = DumpAttempts(context, server, writer, source, flag, binlog_lock=binlog_lock)
@@ -105,7 +107,9 @@ def _write(
         text = attempts.record_position(catalog)
         # Only the reasons that blame a busy server mention this option.
         is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
-        context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else StepDone("dump", text))
+        # A position that is missing, or holds only for some tables, limits point-in-time recovery.
+        step = StepDone("dump", text, routine="binlog" in catalog)
+        context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else step)
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
 
 

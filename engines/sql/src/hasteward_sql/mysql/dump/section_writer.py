@@ -184,7 +184,7 @@ class DumpStream:
         if self._prefetched:  # Each schema that the dump contained has been removed from it.
             raise Unproven(f"{what} lacks {some_of(list(self._prefetched))}", code="proof.gap")
         text = f"tables {some_of(names)}: {proof.length} bytes, digest compared"
-        context.reporter.emit(StepDone("dump", text))
+        context.reporter.emit(StepDone("dump", text, routine=True))
 
     def _prefetch(self, schema: Schema) -> None:
         """Read a schema's programs and views before the main dump starts, and keep them compressed.

@@ -563,7 +563,9 @@ class _BackupPass:
                 if any(filter_paths(self._context, self._where, '[ -e "$p" ]', "/", [name])):
                     self._copy_failures[name] = re.sub(r"^.*? exited with \d+: ", "", error.message)
             else:
-                self._context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite"))
+                self._context.reporter.emit(
+                    StepDone("dump", f"{name} is copied through SQLite", routine=True)
+                )
 
     def _copy_with_fallback(self, name: str, copy: _Copy, torn: Callable[[], bool]) -> int:
         """Copy a SQLite database and return the length. If that fails in a container, retry from its host.

@@ -574,7 +574,7 @@ def _verify_tables(context: EngineContext, server: Server, item: RestoreItem, lo
         raise Unproven(f"the tables of {item.names.live} differ from the snapshot: {differ}")
     _warn_of_differences(context, server, item, loaded)
     text = f"{item.names.live}: {counted(len(actual), 'table')}, digest verified on the server"
-    context.reporter.emit(StepDone("restore", text))
+    context.reporter.emit(StepDone("restore", text, routine=True))
     return text
 
 

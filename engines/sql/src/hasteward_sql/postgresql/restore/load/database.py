@@ -630,7 +630,7 @@ class DatabaseLoader:
             self.check = f"{name}: the dump has no object counts to compare"
         else:
             self.check = f"{name}: {sum(expected.values())} objects of {len(expected)} kinds, as dumped"
-        reporter.emit(StepDone("restore", f"database {name}: loaded, digest verified"))
+        reporter.emit(StepDone("restore", f"database {name}: loaded, digest verified", routine=True))
 
     def _switch_off_copy(self) -> None:
         """Disable the pg_cron jobs and subscriptions of a copy, and record how to enable them again.

@@ -136,7 +136,7 @@ class SnapshotLoader:
         dump_bytes = sum(item.section.length for item in target.items)
         if self._context.tuning.parallel or any(_spans(item) for item in target.items):
             self._context.reporter.emit(
-                StepDone("restore", f"up to {counted(target.sessions.count, 'session')}")
+                StepDone("restore", f"up to {counted(target.sessions.count, 'session')}", routine=True)
             )
         with Workers(
             self._context, target.sessions.count, stop=self._terminate_sessions, work=work, about=dump_bytes
