@@ -52,6 +52,7 @@ def test_a_backup_reports_its_snapshot_and_sizes(cli: Any, there: tuple[str, ...
         "member": "db/box-1",
         "size": data["size"],
         "added": data["added"],
+        "stored": data["stored"],
         "seconds": data["seconds"],
         "shrunkFrom": None,
         "baseline": data["baseline"],

@@ -83,29 +83,10 @@ def test_a_typed_flag_decides_between_quiet_and_verbose(
     assert "digest compared" in cli("backup", *there, "-q", "-v").err
 
 
-@pytest.fixture
-def config(cli: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A quiet configuration with a backup job, and a password that others can read."""
+def test_quiet_can_be_set_in_the_file(cli: Any, there: Flags, tmp_path: Path) -> None:
     file = tmp_path / "config.toml"
-    file.write_text(
-        'quiet = true\nrestic_password = "open sesame"\nbackups_path = "/nowhere/store"\n'
-        '[clusters.box]\nengine = "toy"\nnamespace = "db"\n[jobs.backup]\nschedule = "0 3 * * *"\n'
-    )
-    file.chmod(0o644)
-    monkeypatch.setenv("HASTEWARD_CONFIG", str(file))
-    return file
+    file.write_text("quiet = true\n")
 
+    done = cli("backup", *there, "--config", str(file))
 
-def test_a_quiet_timer_prints_warnings_only_when_a_job_runs(cli: Any, config: Path) -> None:
-    working = cli("run", "--due")
-    idle = cli("run", "--due")
-
-    assert working.out + working.err == "warning: backup: the toy is worn\n"
-    assert (idle.code, idle.out + idle.err) == (0, "")
-    assert "others can read it" in cli("run").err
-
-
-def test_a_failed_job_names_its_step(cli: Any, config: Path) -> None:
-    cli.toy.trouble = RunFailed("it broke")
-
-    assert "stopped at step: dump" in cli("run").err
+    assert (done.code, done.out) == (0, "")

@@ -142,7 +142,6 @@ class Session(Inputs):
             dry_run=execution.dry_run,
         )
         self.journal.quiet = is_quiet(settings)
-        self.journal.is_polling = "due" in settings and settings.flag("due")
         return self.journal
 
     def perform(self, request: Request, human: Text, *, to_stderr: bool = False) -> Answer:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.restore.request import PointInTimeData, RestoreData
 
 #: how engines report a matching checksum; their other checks say something about the restored data
-_CHECKSUM = re.compile(r"digest verified|verified by digest")
+_CHECKSUM = re.compile(r"digest verified|verified by (digest|restic)")
 
 
 def restore(

@@ -20,9 +20,9 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
-#: The only warnings that ``run --due --quiet`` prints before a job starts. Cron would mail the others, such
-#: as a remark on the configuration file, every five minutes.
-_SHOWN_WHEN_IDLE = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
+#: The only warnings that ``run --quiet`` prints; its result shows the open gaps. The timer runs that command,
+#: and cron would mail the other warnings, such as an accepted gap, every time.
+_SHOWN_BY_TIMER = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
 
 
 class EventPrinter(Recorder):
@@ -58,8 +58,6 @@ class EventPrinter(Recorder):
         self.verbosity = Verbosity.ALL_STEPS
         #: print only warnings, and plans that need a confirmation
         self.quiet = False
-        #: a timer starts this command every few minutes, mostly with nothing to do
-        self.is_polling = False
 
     def show(self, event: Event, line: Line) -> None:
         """Print an event in the requested format. `line` is the same event in its form for JSON output."""
@@ -80,8 +78,7 @@ class EventPrinter(Recorder):
     def _needs_attention(self, event: Event) -> bool:
         """Return whether the event is printed even with ``--quiet``."""
         if isinstance(event, Warned):
-            is_idle = self.is_polling and not self.step.text
-            return not is_idle or event.code.startswith(_SHOWN_WHEN_IDLE)
+            return self._command != "run" or event.code.startswith(_SHOWN_BY_TIMER)
         return isinstance(event, Planned) and bool(event.plan.gives_up)
 
     def _is_routine(self, event: Event) -> bool:

@@ -128,7 +128,7 @@ def test_a_flag_in_a_hint_is_explained_by_its_key_in_the_job(machine: Machine) -
         raise RunFailed("it is locked", hint="omit it with --exclude-database, or ask again with --yes")
 
     machine.cli.toy.trouble = broken
-    keys = {line.strip() for line in machine("nightly").out.splitlines() if "job's table" in line}
+    keys = {line.strip() for line in machine("nightly").out.splitlines() if "job's config section" in line}
 
     assert keys == {"hint: in the job's config section, --exclude-database is the key exclude_database"}
 

@@ -140,7 +140,7 @@ def test_quiet_prints_only_what_has_failed(machine: Machine) -> None:
 
     done = machine("run", "-q")
 
-    assert (done.code, done.err) == (5, "")
+    assert (done.code, done.err) == (5, "backup: crate, repository /nowhere/store stopped at step: dump\n")
     assert [line.split()[:3] for line in done.out.splitlines()] == [
         ["backup:", "crate,", "repository"],
         ["error:", "the", "key"],
