@@ -71,7 +71,15 @@ class Store:
         return json.loads(done.stdout)["data"]
 
 
-@pytest.mark.parametrize("name", WHERE)
+@pytest.mark.parametrize(
+    "name",
+    [
+        "files",
+        "vault",
+        pytest.param("cnpg", marks=pytest.mark.long),
+        pytest.param("galera", marks=pytest.mark.long),
+    ],
+)
 def test_it_is_listed_as_proven_and_exported_byte_by_byte(name: str, tmp_path: Path) -> None:
     store = Store(name, tmp_path)
 

@@ -106,6 +106,15 @@ CASES = [("backup", name) for name in COMMON] + [
         "unknown engine",
     )
 ]
+#: CI runs these cases. The others run in the long tier.
+QUICK = {
+    ("backup", "impossible cluster name"),
+    ("backup", "no repository"),
+    ("backup", "path not mounted"),
+    ("backup", "server unreachable"),
+    ("backup", "method not available"),
+    ("restore", "unknown snapshot"),
+}
 
 
 @pytest.fixture(scope="module")
@@ -133,7 +142,9 @@ def assert_nothing_was_touched(lab: Any) -> None:
     assert touched == []
 
 
-@pytest.mark.parametrize(("verb", "name"), CASES)
+@pytest.mark.parametrize(
+    ("verb", "name"), [pytest.param(*case, marks=() if case in QUICK else pytest.mark.long) for case in CASES]
+)
 def test_bad_input_is_one_clear_error(
     verb: str, name: str, lab: Any, tool: Any, where: tuple[str, ...], tmp_path: Path
 ) -> None:

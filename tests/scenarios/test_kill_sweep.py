@@ -37,6 +37,7 @@ def sweep(count: int, tool: Any, where: tuple[str, ...], nothing_left: Callable[
     assert tool("backup", *where).returncode == 0, "a killed run blocks nobody"
 
 
+@pytest.mark.long
 def test_a_backup_killed_at_random_moments_leaves_no_lie(
     hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:

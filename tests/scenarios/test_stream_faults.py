@@ -52,7 +52,7 @@ STREAM_FAULTS: dict[str, tuple[dict[str, Any], int]] = {
 
 
 #: The full sweep runs on fakes. On real servers these run by default, the rest in long runs.
-QUICK = ("stall in the middle", "no Status")
+QUICK = ("stall in the middle",)
 
 
 @pytest.mark.parametrize(

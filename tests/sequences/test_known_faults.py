@@ -66,7 +66,7 @@ def test_wiped_data_does_not_become_usual(scheduled: nights.ScheduledGame) -> No
     assert scheduled.statuses == [0, *[20] * 6, 0]
 
 
-@on("files")
+@on(long=("files",))
 def test_a_folder_that_moves_behind_a_symlink_is_missed(scheduled: nights.ScheduledGame) -> None:
     scheduled.hidden, scheduled.hides_by_moving = "blog", True
     nights.night(scheduled)
@@ -84,7 +84,7 @@ def test_a_volume_is_missed_until_it_is_mounted_again(scheduled: nights.Schedule
     assert scheduled.statuses == [0, 0, 20, 20, 0, 0]
 
 
-@on("files", long=("mariadb", "postgres"))
+@on(long=("files", "mariadb", "postgres"))
 def test_the_last_copy_of_a_dropped_database_stays_for_30_days(scheduled: nights.ScheduledGame) -> None:
     (last_copy,) = scheduled.model.backups
     moves.drop(scheduled, "blog")
@@ -106,7 +106,7 @@ def test_the_last_copy_of_a_shrunken_database_outlasts_later_backups(game: Game)
     assert first.loss_seen_by
 
 
-@on("postgres", long=("mariadb",))
+@on(long=("postgres", "mariadb"))
 def test_undo_and_discard_leave_the_other_cluster_of_a_server_alone(game: Game) -> None:
     game.play(of_cluster(BACKUP, "blog"))
     moves.write(game)
@@ -118,7 +118,7 @@ def test_undo_and_discard_leave_the_other_cluster_of_a_server_alone(game: Game) 
     assert [name.rpartition("_")[2] for name in moves.kept(game)] == ["shop"]
 
 
-@on("files")
+@on(long=("files",))
 def test_what_was_written_to_a_replaced_file_is_not_discarded(game: Game) -> None:
     moves.hold_transaction(game, "shop")
     game.play(RESTORE)
@@ -151,7 +151,7 @@ def test_a_database_that_was_loaded_by_hand_after_a_kill_stays(game: Game) -> No
     assert game.play(moves.copy_of("blog")).run.status == 0
 
 
-@on("postgres", long=("mariadb", "files"))
+@on(long=("postgres", "mariadb", "files"))
 def test_undo_does_not_go_back_to_an_older_restore(game: Game) -> None:
     assert game.play(restore_of(game, "shop")).run.status == 0
     moves.write(game)
@@ -159,7 +159,7 @@ def test_undo_does_not_go_back_to_an_older_restore(game: Game) -> None:
     assert game.play(UNDO).run.status == 21
 
 
-@on("files", long=("postgres", "mariadb"))
+@on(long=("files", "postgres", "mariadb"))
 def test_a_token_dies_with_the_next_restore(game: Game) -> None:
     planned = game.play(moves.dry_run(RESTORE))
     assert game.play(RESTORE).run.status == 0

@@ -85,9 +85,9 @@ def test_the_table_has_more_than_two_hundred_distinct_points() -> None:
 @pytest.mark.parametrize(
     ("verb", "side", "code"),
     [
-        *(("backup", "api", code) for code in CODES),
         *(
-            pytest.param("restore", "api", code, marks=[] if code in {403, 409, 503} else pytest.mark.long)
+            pytest.param(verb, "api", code, marks=[] if code in {403, 409, 503} else pytest.mark.long)
+            for verb in ("backup", "restore")
             for code in CODES
         ),
         *((verb, "store", "store") for verb in ("backup", "restore", "export")),

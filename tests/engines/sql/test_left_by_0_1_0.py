@@ -54,7 +54,7 @@ def test_postgres_has_its_old_rows_again_after_undo(left: Postgres, keeper: Any)
 
 @pytest.mark.servers
 @pytest.mark.wide
-@pytest.mark.parametrize("left", ["loading", "kept"], indirect=True)
+@pytest.mark.parametrize("left", ["loading", pytest.param("kept", marks=pytest.mark.long)], indirect=True)
 def test_postgres_is_restored_and_cleared_up(left: Postgres, keeper: Any) -> None:
     before = [name for name in left.names() if name.startswith("hasteward_old_")]
 
@@ -98,7 +98,9 @@ def test_mariadb_has_its_old_tables_again_after_undo(halted: Any, mariadb: Any, 
 
 @pytest.mark.servers
 @pytest.mark.wide
-@pytest.mark.parametrize("halted", ["loading", "after-the-swap"], indirect=True)
+@pytest.mark.parametrize(
+    "halted", [pytest.param("loading", marks=pytest.mark.long), "after-the-swap"], indirect=True
+)
 def test_mariadb_is_restored_and_cleared_up(halted: Any, mariadb: Any, steward: Any) -> None:
     steward.restore("tiny")
 

@@ -57,6 +57,7 @@ def tool(shop: Any, word: str, tmp_path: Path) -> Iterator[Tool]:
         yield made
 
 
+@pytest.mark.long
 def test_the_words_are_those_of_one_server(tool: Tool) -> None:
     assert not re.search("member|replica", tool.said("backup", *tool.server))
     del tool.environment["TMPDIR"]  # the scratch server's user cannot enter it
@@ -132,7 +133,7 @@ BAD = {
     "no such snapshot": (("--snapshot", "deadbeef"), 3, "deadbeef"),
     "no such schema": (("--database", "nope"), 3, "nope"),
 }
-QUICK = ("no such kind", "a user that is not there", "no such schema")
+QUICK = ("no such kind", "a user that is not there")
 
 
 @pytest.mark.parametrize(

@@ -40,6 +40,7 @@ def test_the_table_that_has_grown_in_postgresql_is_named(app: Any, keeper: Any) 
     assert [(one.name, one.after) for one in found.objects if one.database == "app"] == [("indexes", 2)]
 
 
+@pytest.mark.long
 def test_the_table_that_has_grown_in_mariadb_is_named(shop: Any, steward: Any) -> None:
     shop.sql("CREATE TABLE later (line TEXT) ENGINE=MyISAM", "shop")
     steward.backup()

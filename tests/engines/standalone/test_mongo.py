@@ -1014,6 +1014,7 @@ def test_ls_lists_the_collections_and_offers_only_their_database(keeper: Steward
     ]
 
 
+@pytest.mark.long
 def test_two_clusters_share_a_server(server: Mongo, keeper: Steward) -> None:
     server.client.blog.posts.insert_one({"_id": 1})
 

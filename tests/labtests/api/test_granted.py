@@ -157,6 +157,7 @@ def test_the_three_roles_are_what_is_used_and_no_more(
         assert {str(right) for right in found.not_used} == (RARE if role == "repair" else set()), role
 
 
+@pytest.mark.long
 def test_doctor_and_get_status_find_the_cluster_with_the_backup_role(lab: Lab, tool: Tool) -> None:
     doctor = tool("backup", "doctor", "-n", lab.namespace)
     status = tool("backup", "get", "status", "-n", lab.namespace)
@@ -172,6 +173,7 @@ def test_doctor_and_get_status_find_the_cluster_with_the_backup_role(lab: Lab, t
     assert (everywhere.returncode, "hint: give --namespace" in everywhere.stdout) == (4, True)
 
 
+@pytest.mark.long
 def test_a_backup_with_the_view_role_names_the_rule_to_add(lab: Lab, tool: Tool) -> None:
     about = ("-e", "cnpg", "-c", lab.cluster, "-n", lab.namespace)
     done = tool("view", "backup", *about)

@@ -115,7 +115,7 @@ def _pruned(repository: Repository, _thief: Any) -> None:
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.parametrize("attack", [_overwritten, _hidden, _pruned])
+@pytest.mark.parametrize("attack", [_overwritten, pytest.param(_hidden, marks=pytest.mark.long), _pruned])
 def test_one_command_brings_every_snapshot_back(
     repository: Repository, attack: Callable[[Repository, Any], None]
 ) -> None:

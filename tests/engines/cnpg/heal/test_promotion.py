@@ -178,7 +178,7 @@ STRIDE = 23
     ("state", "fault"),
     [
         ("stopped", FailNth),
-        ("cut off", KillNth),
+        pytest.param("cut off", KillNth, marks=pytest.mark.long),
         ("named, but down", KillNth),
         *(pytest.param("diverged", fault, marks=pytest.mark.long) for fault in (FailNth, KillNth)),
     ],

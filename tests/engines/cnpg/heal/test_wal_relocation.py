@@ -167,7 +167,11 @@ def segments(server: Server) -> list[str]:
 
 @pytest.mark.servers
 @pytest.mark.wide
-@pytest.mark.parametrize("consumer", [False, True], ids=["replicas alone", "a consumer that is away"])
+@pytest.mark.parametrize(
+    "consumer",
+    [pytest.param(False, marks=pytest.mark.long), True],
+    ids=["replicas alone", "a consumer that is away"],
+)
 def test_a_real_server_removes_at_its_checkpoint_what_replicas_have_and_keeps_what_a_slot_needs(
     pristine: Path, consumer: bool
 ) -> None:

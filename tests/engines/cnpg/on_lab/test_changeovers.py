@@ -180,6 +180,7 @@ def watched(looks: int, seed: int) -> tuple[list[str], Counter[str]]:
     return healed, seen
 
 
+@pytest.mark.long
 @pytest.mark.timeout(300)
 def test_no_member_in_transition_is_repaired() -> None:
     healed, seen = watched(10, seed=1)

@@ -162,9 +162,9 @@ def forged(source: Stored, payload: str) -> Stored:
         (r"\connect postgres postgres", "backslash commands are restricted"),
         ("COPY (SELECT 1) TO PROGRAM 'touch hostile-copy';", "must be superuser"),
         ("SET SESSION AUTHORIZATION postgres;", "permission denied"),
-        ("SET ROLE postgres;", "permission denied"),
+        pytest.param("SET ROLE postgres;", "permission denied", marks=pytest.mark.long),
         ("ALTER ROLE CURRENT_USER SUPERUSER;", "must be superuser"),
-        ("SELECT pg_read_file('PG_VERSION');", "permission denied"),
+        pytest.param("SELECT pg_read_file('PG_VERSION');", "permission denied", marks=pytest.mark.long),
         ("UPDATE pg_catalog.pg_extension SET extowner = 10;", "permission denied"),
     ],
 )

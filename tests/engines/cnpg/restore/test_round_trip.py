@@ -88,6 +88,7 @@ def test_a_dump_of_the_restored_is_the_same_dump(
     assert not filled.psql("SELECT datname FROM pg_database WHERE datname LIKE 'hasteward%'")
 
 
+@pytest.mark.long
 def test_the_file_replays_with_plain_psql(
     single: LocalKubernetes, filled: Server, fresh: Server, full: Stored
 ) -> None:
@@ -97,6 +98,7 @@ def test_the_file_replays_with_plain_psql(
     assert fresh.dumpall() == filled.dumpall()
 
 
+@pytest.mark.long
 def test_a_replica_is_dumped_and_holds_the_same(
     api: LocalKubernetes, filled: Server, full: Stored, pair: dict[str, Server], dump: Dump
 ) -> None:

@@ -148,6 +148,7 @@ def test_a_round_trip_by_content_on_galera(shop: Node, steward: Steward) -> None
         assert word not in stored
 
 
+@pytest.mark.long
 def test_one_database_comes_back_by_its_name(shop: Node, steward: Steward) -> None:
     saved = shop.content("shop")
     steward.backup()

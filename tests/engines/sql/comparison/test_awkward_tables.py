@@ -37,6 +37,7 @@ def test_a_changed_type_is_named_and_a_wider_one_changes_nothing(shop: Shop) -> 
     assert shop.rows("items") == ALL_ITEMS
 
 
+@pytest.mark.long
 def test_more_digits_after_the_point_change_no_row(shop: Shop) -> None:
     moment = "timestamp" if shop.is_postgresql else "datetime"
     shop.sql(f"""
@@ -126,6 +127,7 @@ def test_a_row_whose_unique_value_was_taken_is_left_out_with_its_children(shop: 
     assert shop.rows("orders") == ["20|2"]
 
 
+@pytest.mark.long
 def test_swapped_unique_values_stop_the_file_until_they_are_struck_out(shop: Shop) -> None:
     shop.sql("""
         CREATE TABLE guests (id int PRIMARY KEY, city text, seat int UNIQUE);
@@ -162,6 +164,7 @@ def test_an_added_column_takes_its_default_and_one_that_needs_a_value_is_named(s
     assert shop.rows("items") == ["200|20|1"]
 
 
+@pytest.mark.long
 def test_rows_of_a_dropped_partition_return_to_their_root(shop: Shop) -> None:
     create = "CREATE TABLE events (id int PRIMARY KEY) PARTITION BY RANGE (id)"
     if shop.is_postgresql:

@@ -174,7 +174,7 @@ def swept_seeds() -> list[int]:
     return sweeps.dice("accidents").sample(range(1_000_000), sweeps.size(25, 500))
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.long) for seed in (0, 3, 4))])
 def test_lost_rows_come_back_and_later_writes_stay(shop: Shop, seed: int) -> None:
     play(shop, seed)
 

@@ -34,6 +34,7 @@ def test_orders_are_not_given_to_another_customer_with_the_same_key(shop: Shop) 
     assert shop.rows("items") == ["200|20"]
 
 
+@pytest.mark.long
 def test_orders_of_a_changed_customer_return_when_the_user_trusts_the_key(shop: Shop) -> None:
     shop.sql(ORDERS)
     shop.backup()
@@ -47,6 +48,7 @@ def test_orders_of_a_changed_customer_return_when_the_user_trusts_the_key(shop: 
     assert shop.rows("items") == ["100|10", "110|11", "200|20"]
 
 
+@pytest.mark.long
 def test_rows_that_were_deleted_on_purpose_stay_deleted_with_two_backups(shop: Shop) -> None:
     shop.sql(ORDERS)
     before = shop.backup()

@@ -70,6 +70,7 @@ def test_the_stored_file_replays_with_the_plain_client_and_holds_nothing_that_br
     assert shop.content(*BOTH) == before
 
 
+@pytest.mark.long
 def test_a_schema_that_is_gone_is_made_again_and_leaves_nothing_behind(shop: Any, steward: Any) -> None:
     before = shop.content("shop")
     steward.backup()
@@ -97,6 +98,7 @@ def test_a_view_whose_table_was_dropped_stops_neither_the_restore_nor_the_next_b
     assert shop.content("shop") == before
 
 
+@pytest.mark.long
 def test_without_keep_old_nothing_is_kept(shop: Any, steward: Any) -> None:
     steward.backup()
     steward.restore("shop", keep_old=False)
@@ -104,6 +106,7 @@ def test_without_keep_old_nothing_is_kept(shop: Any, steward: Any) -> None:
     assert "DROPPED after the swap" in steward.approval.plans[-1].gives_up[0]
 
 
+@pytest.mark.long
 def test_a_restore_is_undone_the_same_way_backwards(shop: Any, steward: Any) -> None:
     steward.backup()
     shop.sql("DELETE FROM customer; DROP VIEW a_second; CREATE TABLE later (n INT)", "shop")

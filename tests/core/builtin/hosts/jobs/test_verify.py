@@ -37,6 +37,7 @@ def two_jobs(office: Office) -> str:
     return text
 
 
+@pytest.mark.long
 def test_an_older_whole_backup_is_tried_only_by_hand_and_that_is_said(office: Office) -> None:
     office.configured(office.directory("site") + '[jobs.backup]\nexclude_path = ["cache"]\n[jobs.verify]\n')
     office("backup", "-c", "site")

@@ -542,7 +542,7 @@ def again(site: Site) -> None:
     site.servers.live, site.swaps = BAD, 0
 
 
-@pytest.mark.parametrize("spec", [{}, pytest.param({"at": MOMENT}, marks=pytest.mark.wide)])
+@pytest.mark.parametrize("spec", [{}, pytest.param({"at": MOMENT}, marks=pytest.mark.long)])
 def test_a_pod_that_is_killed_anywhere_swaps_at_most_once_and_the_status_is_true(
     site: Site, spec: Json
 ) -> None:

@@ -172,7 +172,7 @@ def test_after_an_expired_version_the_objects_are_listed_again(site: Site) -> No
     site.wait_until_reported("a", "b")
 
 
-@pytest.mark.parametrize("code", [429, 500])
+@pytest.mark.parametrize("code", [429, pytest.param(500, marks=pytest.mark.long)])
 def test_after_failed_requests_the_client_retries_less_often(site: Site, code: int) -> None:
     site.put("a")
     assert site.names() == ["a"]

@@ -216,7 +216,9 @@ def test_after_a_migration_the_dump_begins_again(site: Site, migration: str) -> 
     assert site.server.content(*names) == migrated
 
 
-@pytest.mark.parametrize("megabytes", [0, 9], ids=["taken back", "too large for that"])
+@pytest.mark.parametrize(
+    "megabytes", [pytest.param(0, marks=pytest.mark.long), 9], ids=["taken back", "too large for that"]
+)
 def test_after_two_broken_attempts_each_schema_is_dumped_alone(site: Site, megabytes: int) -> None:
     site.server.sql("INSERT INTO a.first VALUES (REPEAT('y', 1000000));" * megabytes)
     catalog = site.backup(*[REBUILD] * 3).catalog

@@ -351,6 +351,7 @@ def test_what_a_release_has_left_is_undone(
     assert [server.sql(f"SELECT n FROM {name}.a") for name in result.kept] == ["1\n2\n"] * kept
 
 
+@pytest.mark.long
 def test_two_clusters_share_a_server(server: Any, steward: Any) -> None:
     server.sql("CREATE DATABASE blog; CREATE TABLE blog.posts (n INT)")
 

@@ -90,6 +90,7 @@ def test_it_comes_back_whole_and_undo_takes_it_out_and_in_again(server: Any, ste
     assert warned(steward, "restore.left_out") + warned(steward, "restore.foreign_key") == []
 
 
+@pytest.mark.long
 def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
     server.sql(
         "USE s; ALTER TABLE orders ADD gone INT;"

@@ -20,7 +20,10 @@ CONTENT = Path(__file__).parent / "moving"
 ROWS = """SET NAMES utf8mb4; USE app;
 SELECT id, name, upper_name, doc, city, bio, HEX(picture), flags + 0 FROM users;
 SELECT *, hidden FROM posts; SELECT word, doc FROM own; SELECT * FROM authors; SELECT * FROM log"""
-BOTH_WAYS = pytest.mark.parametrize(("origin", "destination"), [("mariadb", "mysql"), ("mysql", "mariadb")])
+BOTH_WAYS = pytest.mark.parametrize(
+    ("origin", "destination"),
+    [pytest.param("mariadb", "mysql", marks=pytest.mark.long), ("mysql", "mariadb")],
+)
 
 
 @dataclass

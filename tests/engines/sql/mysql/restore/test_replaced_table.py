@@ -168,7 +168,11 @@ def test_only_its_rows_change_and_undo_keeps_those_written_since(server: Any, st
     ("change", "refusal"),
     [
         ("INSERT INTO far.items VALUES (50)", "1 row of far.items without a parent in s.orders"),
-        ("DELETE FROM s.customers WHERE n = 2", "1 row of s.orders without a parent in s.customers"),
+        pytest.param(
+            "DELETE FROM s.customers WHERE n = 2",
+            "1 row of s.orders without a parent in s.customers",
+            marks=pytest.mark.long,
+        ),
         ("ALTER TABLE s.orders MODIFY note CHAR(3)", "note was altered"),
         ("ALTER TABLE s.orders ADD UNIQUE (note)", r"the unique index \S*note"),
         pytest.param("ALTER TABLE s.orders ADD CHECK (note < 'a')", "a CHECK", marks=pytest.mark.long),

@@ -97,6 +97,7 @@ def test_a_killed_restore_leaves_the_table_closed(server: Any, steward: Any, way
     assert "hasteward" not in server.content("tiny")
 
 
+@pytest.mark.long
 def test_the_plan_names_a_blocker_and_the_swap_goes_on_when_it_is_ended(server: Any, steward: Any) -> None:
     steward.backup()
     server.sql("DELETE FROM tiny.a")

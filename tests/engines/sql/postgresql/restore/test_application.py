@@ -40,7 +40,7 @@ ALTER TABLE orphans ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
 NEXT = "INSERT INTO a DEFAULT VALUES RETURNING *; INSERT INTO b DEFAULT VALUES RETURNING id"
 
 
-@pytest.mark.parametrize("user", ["postgres", "app"])
+@pytest.mark.parametrize("user", ["postgres", pytest.param("app", marks=pytest.mark.long)])
 def test_sequences_go_on_after_the_numbers_that_rows_hold(app: Postgres, keeper: Any, user: str) -> None:
     app.psql(f"ALTER ROLE app CREATEDB PASSWORD {literal(PASSWORD)}; {BEHIND}", "app")
     keeper.backup()
@@ -53,6 +53,7 @@ def test_sequences_go_on_after_the_numbers_that_rows_hold(app: Postgres, keeper:
     assert app.psql("SET ROLE app; TABLE orphans", "app") == ""
 
 
+@pytest.mark.long
 def test_a_counter_that_the_application_restarts_stays_as_it_was(app: Postgres, keeper: Any) -> None:
     app.psql(
         """CREATE TABLE tickets (n serial); INSERT INTO tickets VALUES (90), (DEFAULT);
@@ -70,6 +71,7 @@ def test_a_counter_that_the_application_restarts_stays_as_it_was(app: Postgres, 
     assert app.psql(numbers, "app") == "2|2|3"
 
 
+@pytest.mark.long
 def test_a_foreign_key_that_is_skipped_keeps_its_numbers(app: Postgres, keeper: Any) -> None:
     app.psql(
         "CREATE TABLE a (id serial PRIMARY KEY); CREATE TABLE b (a int REFERENCES a);"

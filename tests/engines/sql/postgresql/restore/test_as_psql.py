@@ -67,7 +67,7 @@ def rows(server: Postgres) -> dict[str, str]:
     return {name: server.psql(f"SELECT * FROM {name} ORDER BY 1", "shop") for name in TABLES}  # noqa: S608
 
 
-@pytest.mark.parametrize("as_superuser", [False, True])
+@pytest.mark.parametrize("as_superuser", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_rows_and_objects_are_what_they_were(clean: Postgres, keeper: Any, as_superuser: bool) -> None:
     clean.psql(CONTENT % (clean.folder, clean.port))
     before, held = clean.content("shop"), rows(clean)

@@ -91,7 +91,7 @@ def back_up(shop: Postgres, keeper: Any, way: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "way", ["stages", "in place", *(pytest.param(way, marks=LONG) for way in ("role", "superuser", "owner"))]
+    "way", ["stages", *(pytest.param(way, marks=LONG) for way in ("in place", "role", "superuser", "owner"))]
 )
 def test_force_gets_the_rows_and_the_listed_sql_gets_the_rest(shop: Postgres, keeper: Any, way: str) -> None:
     shop.psql(UNDUMPED + AS_CLERK + VIEWS, "shop")

@@ -118,6 +118,7 @@ def test_undo_sets_an_incomplete_database_aside(incomplete: Postgres, keeper: An
     assert (incomplete.names(), rows(incomplete, old)) == ([old], "1,2,3")
 
 
+@pytest.mark.long
 def test_the_listed_run_sets_it_aside_after_a_comment_and_a_later_restore(
     incomplete: Postgres, keeper: Any
 ) -> None:
@@ -144,7 +145,7 @@ def test_a_kept_database_with_a_session_is_not_discarded(app: Postgres, keeper: 
     assert (caught.value.code, app.names()) == ("discard.needed", ["app", old])
 
 
-@pytest.mark.parametrize("commented", [False, True])
+@pytest.mark.parametrize("commented", [pytest.param(False, marks=pytest.mark.long), True])
 def test_an_incomplete_database_is_backed_up_as_it_is_without_its_mark(
     incomplete: Postgres, keeper: Any, commented: bool
 ) -> None:

@@ -161,6 +161,7 @@ def test_an_export_of_a_database_or_a_table_replays_with_psql(shop: Postgres, ke
     assert shop.psql("TABLE sales.few", "app") == rows
 
 
+@pytest.mark.long
 def test_names_are_read_in_the_encoding_of_their_database(shop: Postgres, keeper: Any) -> None:
     shop.psql("CREATE DATABASE old TEMPLATE template0 ENCODING LATIN1 LOCALE 'C' STRATEGY file_copy")
     utf8 = "SET client_encoding = UTF8;\n"

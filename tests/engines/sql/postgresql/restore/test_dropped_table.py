@@ -182,6 +182,7 @@ def test_what_no_longer_fits_is_named_and_row_security_is_never_weakened(shop: P
     assert shop.psql("SELECT nextval('orders_id_seq'), nextval('orders_n_seq')", "app") == "4|9"
 
 
+@pytest.mark.long
 def test_an_undo_names_the_views_that_follow_and_its_partitions_count_as_kept(
     shop: Postgres, keeper: Any
 ) -> None:

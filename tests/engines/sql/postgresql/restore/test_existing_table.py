@@ -150,7 +150,7 @@ def shop(server: Postgres, keep: Any) -> Shop:
     return Shop(server, keep(server))
 
 
-@pytest.mark.parametrize("user", ["postgres", "admin"])
+@pytest.mark.parametrize("user", ["postgres", pytest.param("admin", marks=pytest.mark.long)])
 def test_only_its_rows_change_and_an_undo_keeps_later_writes(shop: Shop, user: str) -> None:
     shop.sql(REACTIONS)
     shop.backup()

@@ -202,6 +202,7 @@ def test_a_fill_that_is_disturbed_commits_nothing(rented: Postgres, keeper: Any)
     assert fails(RunFailed, "has created a table", last, meanwhile("CREATE TABLE theirs ()")) == "theirs"
 
 
+@pytest.mark.long
 def test_another_login_fills_another_name_without_the_roles_that_it_cannot_create(
     rented: Postgres, keeper: Any
 ) -> None:
