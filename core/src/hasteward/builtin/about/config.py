@@ -43,7 +43,7 @@ def _password_source(inputs: Inputs) -> str:
 
 COMMAND = Command(
     _answer,
-    "Accepts the flags of all commands, so that you can see their effect. Secrets are not shown.",
+    "Accepts the flags of all commands, to show their effect. Secrets are hidden.",
     exit_codes={ExitCode.INVALID: "a value or the file is invalid"},
     data="hasteward.builtin.about.text:ConfigData",
     every_setting=True,
