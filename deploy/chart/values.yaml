@@ -8,7 +8,7 @@ image:
 imagePullSecrets: []
 
 # cluster: the databases of all namespaces.
-# namespace: only those of the release's namespace, with rights only there. Several such releases can be installed side by
+# namespace: only those of the release's namespace, with privileges only there. Several such releases can be installed side by
 # side, because the names of their cluster-scoped objects end in -in-NAMESPACE.
 scope: cluster
 
@@ -16,7 +16,7 @@ scope: cluster
 # A DatabaseRestore with `at` needs that, and so does a policy's nativeVerifySchedule.
 recoverNamespaces: []
 
-# For engines that you have added to the image. The rights hold wherever `scope` says.
+# For engines that you have added to the image. These privileges apply in the namespaces that `scope` selects.
 engineRights:
   # The resources that declare their clusters: [{apiGroups: [example.org], resources: [stores]}].
   # The operator may watch and patch them, its Jobs may read them, and the console may list them.
@@ -55,7 +55,7 @@ repository:
   enabled: true
   # By default, local-backups, or remote-backups with a URL.
   name: ""
-  # A URL for restic, such as s3:https://HOST/BUCKET. Without one, the repository is on a claim.
+  # A URL for restic, such as s3:https://HOST/BUCKET. Without one, the repository is on a PVC.
   url: ""
   # A Secret in the release's namespace with the variables for that URL, such as AWS_ACCESS_KEY_ID.
   envSecret: ""
@@ -97,11 +97,11 @@ console:
   enabled: false
   # A Secret in the release's namespace whose key `tokens` has a line NAME ROLE TOKEN for each login.
   tokensSecret: ""
-  # A container beside it that logs users in, with a port named http. Give them roles in args.
+  # A sidecar container that authenticates users, with a port named http. Assign their roles in args.
   proxy: {}
   # The address of your Ingress, such as https://backups.example.org. Without one, use `kubectl port-forward`.
   publicUrl: ""
-  # Without it, the console's account may only read.
+  # If false, the console's account may only read.
   operate: true
   # More options of `hasteward console`, such as --proxy-user=view:*.
   args: []

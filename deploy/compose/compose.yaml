@@ -14,7 +14,7 @@ services:
     stop_grace_period: 2m
     init: true
     user: "0:0"
-    # restic takes a lock for stale at once only if it is of the same host
+    # restic recognizes a stale lock immediately only if the lock has the same hostname
     hostname: hasteward
     read_only: true
     # its own mounts need no backup
@@ -29,7 +29,7 @@ services:
       - ./password:/password:ro
       - ${BACKUPS:-/srv/backups}:/backups
       - state:/state
-      # the host's own program fits its daemon
+      # the host's docker client matches the version of its daemon
       - ${DOCKER_PROGRAM:-/usr/bin/docker}:/usr/local/bin/docker:ro
       - ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
 

@@ -1,6 +1,6 @@
-# What `repair` needs beside that: it suspends the MariaDB, and takes its StatefulSet away for a moment, so that a single
-# pod stays away while the others run; if none serves, it scales the StatefulSet to 0 and back. Whoever may do that may
-# stop the database: only for the account that repairs.
+# Additional privileges for `repair`. It suspends the MariaDB and briefly deletes its StatefulSet, so that a single
+# pod stays down while the others run. If no member serves, it scales the StatefulSet to 0 and back. This role can
+# stop the database, so bind it only to the account that repairs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

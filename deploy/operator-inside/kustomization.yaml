@@ -1,5 +1,5 @@
 # The operator for a small cluster: backups and repairs run in its own pod instead of Jobs, so one account has all
-# rights: `kubectl apply --server-side -k deploy/operator-inside`. If a repository is on a volume, mount that volume
+# privileges: `kubectl apply --server-side -k deploy/operator-inside`. If a repository is on a volume, mount that volume
 # here, at the path of the repository. If it is ReadWriteOnce, also keep the pods on one node, by a nodeSelector.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

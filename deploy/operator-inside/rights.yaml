@@ -1,4 +1,4 @@
-# The operator's account gets the rights that the account of the Jobs has otherwise.
+# The operator's account gets the privileges that the account of the Jobs has otherwise.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

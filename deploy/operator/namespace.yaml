@@ -2,7 +2,7 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: hasteward
-  # The password and the claim would be deleted with it.
+  # The password and the PVC would be deleted with it.
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled

@@ -1,5 +1,5 @@
 # For the users of a namespace. They need no exec, no Secret and no password, because the operator does the work.
-# Kubernetes adds these rights to its own roles view, edit and admin. None of them may write a status.
+# Kubernetes adds these privileges to its own roles view, edit and admin. None of them may write a status.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,5 +1,5 @@
-# What `repair` needs beside that: a member is made anew by deleting its pod and claim; its StatefulSet makes
-# both again. Whoever may delete claims may delete data: only for the account that repairs.
+# Additional privileges for `repair`, which reseeds a member by deleting its pod and PVC. The StatefulSet recreates
+# both. Deleting a PVC deletes data, so bind this role only to the account that repairs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -72,7 +72,7 @@ spec:
       volumes:
         - name: tmp
           emptyDir: {}
-        # The URLs for messages and pings. It can be created or changed at any time.
+        # The URLs for notifications and pings. It can be created or changed at any time.
         - name: notify
           secret: {secretName: hasteward-notify, optional: true}
 ---

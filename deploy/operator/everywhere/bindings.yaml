@@ -1,4 +1,4 @@
-# The rights of the operator and its Jobs in all namespaces.
+# The privileges of the operator and its Jobs in all namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

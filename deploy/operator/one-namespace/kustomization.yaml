@@ -1,4 +1,4 @@
-# The operator in the namespace of the databases, without rights in others. Set the name of that namespace here, then
+# The operator in the namespace of the databases, without privileges in others. Set the name of that namespace here, then
 # `kubectl apply --server-side -k deploy/operator/one-namespace`. Before that, an administrator must apply deploy/crds
 # and deploy/rbac once, because custom resource definitions and ClusterRoles are cluster-scoped.
 apiVersion: kustomize.config.k8s.io/v1beta1

@@ -3,7 +3,7 @@
 groups:
   - name: hasteward
     rules:
-      # The operator judges each promise by its own schedule, so these need no threshold.
+      # The operator compares each task with its own schedule, so these alerts need no threshold.
       - alert: HastewardTaskOverdue
         expr: >-
           max by (engine, namespace, cluster, promise, repository, obstacle)
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The operator cannot write the status of {{ or $labels.cluster $labels.repository }}
-          description: Its runs go on. `hasteward get status -A` has the error; is the database's own operator down?
+          description: Scheduled runs continue. `hasteward get status -A` shows the error. Check whether the database's own operator is down.
 
       - alert: HastewardBackupOverdue
         expr: max by (engine, namespace, cluster) (hasteward_backup_overdue_seconds) > 3600
@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No backup of {{ $labels.namespace }}/{{ $labels.cluster }} since one was due
-          description: It has been due for {{ $value | humanizeDuration }}. `kubectl describe` the cluster's object shows why.
+          description: It has been due for {{ $value | humanizeDuration }}. `kubectl describe` on the cluster's object shows why.
 
       - alert: HastewardBackupMissing
         expr: max by (engine, namespace, cluster) (hasteward_backup_overdue_seconds) > 86400
@@ -55,8 +55,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Backups of {{ $labels.namespace }}/{{ $labels.cluster }} have not been restored for a test lately
-          description: The last one was {{ $value | humanizeDuration }} ago.
+          summary: Backups of {{ $labels.namespace }}/{{ $labels.cluster }} have had no recent restore test
+          description: The last restore test was {{ $value | humanizeDuration }} ago.
 
       - alert: HastewardSplitBrain
         expr: max by (engine, namespace, cluster) (hasteward_triage_result{result="split-brain"}) == 1
@@ -82,7 +82,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Triage cannot tell how {{ $labels.namespace }}/{{ $labels.cluster }} is
+          summary: Triage cannot determine the health of {{ $labels.namespace }}/{{ $labels.cluster }}
           description: "hasteward triage -e {{ $labels.engine }} -n {{ $labels.namespace }} -c {{ $labels.cluster }}"
 
       - alert: HastewardFailoverOff
@@ -120,31 +120,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Runs that are due do not start
-          description: The first has waited for {{ $value | humanizeDuration }}. More may run at once, or something hangs.
+          description: The oldest queued run has waited for {{ $value | humanizeDuration }}. Look for a run that hangs, or allow more parallel runs.
 
       - alert: HastewardApiSilent
         expr: max by (namespace, pod) (hasteward_watch_silence_seconds) > 180
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The operator hears nothing of the API server
-          description: For {{ $value | humanizeDuration }}. What changes in the cluster goes unnoticed.
+          summary: The operator gets no response from the API server
+          description: The last response was {{ $value | humanizeDuration }} ago. The operator does not see changes in the cluster.
 
       - alert: HastewardStalled
         expr: max(hasteward_step_age_seconds) > 300
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The operator leads, but does not get on
-          description: For {{ $value | humanizeDuration }}, nothing was started or judged. Its log says why.
+          summary: The operator is the leader, but makes no progress
+          description: For {{ $value | humanizeDuration }}, no task was started or evaluated. The operator's log says why.
 
       - alert: HastewardDown
         expr: max(hasteward_leader) == 0 or absent(hasteward_leader)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No hasteward operator is at work
-          description: Nothing is backed up, and no database is looked at.
+          summary: No hasteward operator is active
+          description: Nothing is backed up, and no database is triaged.
 
   - name: hasteward-verdict
     rules:

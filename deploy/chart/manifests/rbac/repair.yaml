@@ -1,6 +1,6 @@
-# The rights of hasteward-backup, and those for restores and repairs. A restore also reads the objects that refer to the
+# The privileges of hasteward-backup, and those for restores and repairs. A restore also reads the objects that refer to the
 # databases that it replaces. A repair also sets annotations of the Cluster, deletes pods, creates a temporary volume,
-# and runs helper pods on the members' volumes. With the right to create pods, an account can read every Secret of the
+# and runs helper pods on the members' volumes. With the privilege to create pods, an account can read every Secret of the
 # namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: hasteward
   annotations:
-    # Not PostSync: that waits for the claim, which may wait for this pod.
+    # Not PostSync: that waits for the PVC, which may wait for this pod.
     argocd.argoproj.io/hook: Sync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
 spec:

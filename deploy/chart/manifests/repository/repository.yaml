@@ -5,7 +5,7 @@ metadata:
   annotations:
     # The operator gives that Job a minute before it opens the repository.
     clinic.hasteward.prplanit.com/has-init-job: "true"
-    # It stays when it is removed from Git, like the claim.
+    # It stays when it is removed from Git, like the PVC.
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
 spec:

@@ -1,4 +1,4 @@
-# The rights of the operator and its Jobs in this namespace.
+# The privileges of the operator and its Jobs in this namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
