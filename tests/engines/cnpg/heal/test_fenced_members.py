@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import pytest
 
 from hasteward import Depth, testing
+from hasteward.domain.errors import Refused, RunFailed
+from hasteward.domain.plan import Plan
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.advice import with_advice
 from hasteward.testing.faults import Killed
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
 
-from tests.engines.cnpg.support import promote_kit
+from tests.engines.cnpg.support import promote_kit, space_kit
 from tests.engines.cnpg.support.heal_kit import STUCK, Truth, make
 from tests.engines.cnpg.support.repair_kit import ENGINE, REPAIR, annotate, repair, touched
 
@@ -134,3 +138,38 @@ def test_a_promotion_needs_no_fence_lifted_beforehand(names: str, lifted: tuple[
     assert world.approval.plans[0].replaced[-len(lifted) :] == tuple(
         f"the data and the fence of {name}" for name in lifted
     )
+
+
+def test_the_hint_of_a_failed_rewind_names_the_fenced_member() -> None:
+    truth, world = fenced("stray")
+    truth.rewind_script_fails = True
+
+    with pytest.raises(RunFailed, match="rewinding pg-3 failed") as caught:
+        repair(world, instance=3)
+
+    assert f"{REPAIR} -i 3" in caught.value.hint
+
+
+@pytest.mark.parametrize(
+    ("make_world", "repair_request"),
+    [
+        pytest.param(lambda: make("stuck")[1], RepairRequest(escrow=False), id="replica"),
+        pytest.param(lambda: space_kit.make()[1], RepairRequest(escrow=False), id="full primary"),
+        pytest.param(lambda: promote_kit.make("ahead")[1], RepairRequest(promote=3), id="promotion"),
+    ],
+)
+def test_a_fence_annotation_that_became_invalid_is_named_in_the_refusal(
+    make_world: Callable[[], testing.World], repair_request: RepairRequest
+) -> None:
+    world = make_world()
+
+    def break_annotation_and_approve(_plan: Plan) -> bool:
+        annotate(world, FENCED_INSTANCES, "pg-9")
+        return True
+
+    world.approval = break_annotation_and_approve  # type: ignore[assignment]
+
+    with pytest.raises(Refused, match=f"^the annotation {FENCED_INSTANCES} is not JSON") as caught:
+        world.repair(ENGINE, repair_request)
+
+    assert caught.value.code == "heal.fenced"

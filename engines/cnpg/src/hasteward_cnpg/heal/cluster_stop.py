@@ -28,7 +28,6 @@ from hasteward_cnpg.diagnose.commands import promote
 from hasteward_cnpg.evidence import ClusterFacts
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.names import ordinal_of
-from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.facts.timeline import MARK
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient, Donor
@@ -218,9 +217,9 @@ class StopServer(Fence):
         self.client.check_operator(context)
         self.client.check_same_pod(context, act.member, record)
         annotation = read_annotation(context, self.client, FENCED_INSTANCES)
-        fenced_names, parse_error = parse_fences(annotation or "")
+        fenced_names = self._parse_or_refuse(annotation)
         fenced = "*" in fenced_names or (act.member in fenced_names and not is_member_to_promote(record))
-        if parse_error or (fenced and "theirs" not in act.args):
+        if fenced and "theirs" not in act.args:
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
         return {} if annotation is None else {"was": annotation}
 

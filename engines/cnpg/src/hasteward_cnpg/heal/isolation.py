@@ -155,13 +155,17 @@ class Fence(BaseStep):
         if record.preconditions["follows"] == "no" and self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
         annotation = read_annotation(context, self.client, FENCED_INSTANCES)
-        fenced_names, parse_error = parse_fences(annotation or "")
-        if parse_error or (fenced_names & {act.member, "*"} and "theirs" not in act.args):
-            raise self.client.refused(
-                "fenced",
-                f"{act.member} was fenced since the plan was made, or {parse_error or 'all members were'}",
-            )
+        fenced_names = self._parse_or_refuse(annotation)
+        if fenced_names & {act.member, "*"} and "theirs" not in act.args:
+            raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
         return {} if annotation is None else {"was": annotation}
+
+    def _parse_or_refuse(self, annotation: str | None) -> frozenset[str]:
+        """Return the names in the fence annotation. Raise Refused if the annotation cannot be parsed."""
+        fenced_names, parse_error = parse_fences(annotation or "")
+        if parse_error:
+            raise self.client.refused("fenced", f"{parse_error}; correct or remove the annotation")
+        return fenced_names
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Fence the member, keeping all other fences, and wait for its server to stop.

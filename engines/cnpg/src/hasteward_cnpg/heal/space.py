@@ -33,7 +33,7 @@ from hasteward_cnpg.capture.wal import save_wal
 from hasteward_cnpg.collect import read_cluster
 from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.evidence import ContainerState
-from hasteward_cnpg.facts.objects import mapping, name_of, parse_fences, parse_pod
+from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
 from hasteward_cnpg.facts.shell import script
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
@@ -117,8 +117,8 @@ class FencePrimary(Fence):
         """Record the fence annotation for an undo. Raise Refused if somebody else has fenced the primary."""
         self.client.check_primary(context, record)
         text = read_annotation(context, self.client, FENCED_INSTANCES)
-        fenced, parse_error = parse_fences(text or "")
-        if parse_error or fenced & {act.member, "*"}:
+        fenced = self._parse_or_refuse(text)
+        if fenced & {act.member, "*"}:
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
         return {} if text is None else {"was": text}
 

@@ -306,7 +306,7 @@ def _clone(context: EngineContext, volumes: VolumeMaintenance, act: Act, record:
     status, message = run_tool(context, pod, argv, what="pg_basebackup", algorithm=algorithm)
     if status != 0:
         raise RunFailed(
-            f"cloning {act.member} failed with {status}: {message or 'no message'}",
+            f"cloning {act.member} failed with exit status {status}: {message or 'no message'}",
             hint=retry_command(volumes.client.cluster, record),
             code="heal.clone",
         )
@@ -382,7 +382,7 @@ class Rewind(_VolumeStep):
         pod = self.volumes.isolate(context, record)
         conninfo, algorithm = self.volumes.verify_source(context, pod, record)
         if "clone" not in act.args:
-            failure = self._rewind(context, act, pod, conninfo, algorithm)
+            failure = self._rewind(context, act, record, pod, conninfo=conninfo, algorithm=algorithm)
             if not failure:
                 failure = self._why_fork_wal_is_missing(context, act, record)
             if not failure:
@@ -419,7 +419,14 @@ class Rewind(_VolumeStep):
         return ""
 
     def _rewind(
-        self, context: EngineContext, act: Act, pod: PodRef, conninfo: str, algorithm: Algorithm
+        self,
+        context: EngineContext,
+        act: Act,
+        record: Record,
+        pod: PodRef,
+        *,
+        conninfo: str,
+        algorithm: Algorithm,
     ) -> str:
         """Run pg_rewind. Return "" on success, or the reason why the member has to be cloned instead."""
         context.check_lease()
@@ -433,8 +440,8 @@ class Rewind(_VolumeStep):
             return "an earlier attempt was interrupted"
         # Any other status is a failure of the script around pg_rewind.
         raise RunFailed(
-            f"rewinding {act.member} failed with {status}: {message or 'no message'}",
-            hint=f"hasteward repair {self.volumes.client.cluster.flags}",
+            f"rewinding {act.member} failed with exit status {status}: {message or 'no message'}",
+            hint=retry_command(self.volumes.client.cluster, record),
             code="heal.rewind",
         )
 
