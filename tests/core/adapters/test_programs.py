@@ -75,7 +75,7 @@ def test_a_program_that_closes_its_output_is_still_waited_for() -> None:
 @pytest.mark.parametrize(
     ("done", "words"),
     [
-        (ProgramExit(3), "ended with 3"),
+        (ProgramExit(3), "exited with status 3"),
         (ProgramExit(-11), "was ended by SIGSEGV"),
         (ProgramExit(None, b"", "did not end within 5 s"), "did not end within 5 s"),
     ],

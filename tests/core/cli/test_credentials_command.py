@@ -39,7 +39,7 @@ def test_a_flag_overrides_a_file_of_the_environment_and_two_flags_conflict(
     ("argv", "message"),
     [
         (["/nowhere"], "the credentials command '/nowhere' cannot be started: No such file or directory"),
-        (["sh", "-c", "echo A=canary; exit 2"], "the credentials command 'sh' ended with 2"),
+        (["sh", "-c", "echo A=canary; exit 2"], "the credentials command 'sh' exited with status 2"),
         (["sh", "-c", "false | cat"], "the credentials command 'sh' printed no variable"),
         (["echo", "canary"], "the output of the credentials command 'echo', line 1, is not NAME=VALUE"),
     ],

@@ -149,7 +149,7 @@ def test_a_command_does_not_get_the_password_of_the_environment() -> None:
 @pytest.mark.parametrize(
     ("script", "kind", "words"),
     [
-        (f"echo {HUSH}; echo {HUSH} >&2; exit 7", RunFailed, "'sh' ended with 7"),
+        (f"echo {HUSH}; echo {HUSH} >&2; exit 7", RunFailed, "'sh' exited with status 7"),
         (f"echo {HUSH}; kill -9 $$", RunFailed, "'sh' was ended by SIGKILL"),
         (f"echo; echo {HUSH}", InvalidInput, "'sh' printed an empty first line"),
         (f"printf '\\377{HUSH}'", InvalidInput, "printed something that is not text"),

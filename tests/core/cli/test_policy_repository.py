@@ -187,7 +187,7 @@ def test_a_repair_that_saves_to_a_claim_goes_on_in_a_job(cli: Cli) -> None:
 
     done = cli("repair", *CLUSTER, "--yes")
 
-    assert "no namespace has both hasteward's operator and the claim backups" in done.err
+    assert "no namespace has both hasteward's operator and the PVC backups" in done.err
     assert (done.err.count(ANNOUNCED), cli("triage", *CLUSTER).code) == (1, 20)
 
 

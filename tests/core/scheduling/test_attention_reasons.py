@@ -179,7 +179,7 @@ def test_an_open_gap_is_reported_beside_an_accepted_gap(code: str, summary: str)
         "shop cannot be read",
         summary,
         "hasteward get backups -c db",
-        hint="if this is meant to be: hasteward accept -c db",
+        hint="if this is intended: hasteward accept -c db",
         last_good=LAST_WEEK,
         item="a1",
     )
@@ -188,7 +188,7 @@ def test_an_open_gap_is_reported_beside_an_accepted_gap(code: str, summary: str)
 def test_the_fix_for_a_gap_comes_before_the_way_to_accept_it() -> None:
     fact = Gaps("near", (replace(GAP, hint="GRANT SELECT"),), "-c db", accept="kubectl annotate")
 
-    assert only_reason(fact).hint == "GRANT SELECT\nif this is meant to be: kubectl annotate"
+    assert only_reason(fact).hint == "GRANT SELECT\nif this is intended: kubectl annotate"
 
 
 @pytest.mark.parametrize(("code", "promise"), [("backup.shrunk", "backup"), ("dump.rights", "gap")])

@@ -188,7 +188,7 @@ def test_everything_comes_back_is_verified_and_can_be_undone(
         shop.command("createUser", user, pwd="old", roles=["read"])
     saved = server.content()
     snapshot = keeper.backup().snapshot
-    assert keeper.approval.plans[0].notes == ("with the oplog: all databases are of one moment",)
+    assert keeper.approval.plans[0].notes == ("with the oplog: all databases are consistent with each other",)
     shop.command("dropUser", "clerk")
     shop.command("updateUser", "kept", pwd="new")
     server.client.other.t.insert_one({"_id": 1})
@@ -690,12 +690,12 @@ def test_a_server_without_an_oplog_and_a_backup_of_an_earlier_version(tmp_path: 
     with mongod(tmp_path) as port, connected(port) as client:
         server = Mongo(port, client)
         keeper = Steward(local(tmp_path / "locks"), HostRef(PREFIX), {"db_type": "mongo", "db_port": port})
-        with pytest.raises(Refused, match="has no collection of a user"):
+        with pytest.raises(Refused, match="has no user collection"):
             keeper.backup()
         client.shop.orders.insert_many({"n": number} for number in range(100))
         saved = server.content()
         first = keeper.backup().snapshot
-        assert "no member of a replica set" in keeper.approval.plans[0].notes[0]
+        assert "not a member of a replica set" in keeper.approval.plans[0].notes[0]
         words = [PROGRAMS / "mongodump", f"--port={port}", "--archive"]
         plain = subprocess.run(words, capture_output=True, check=True).stdout
         snapshot = save_as_0_1_0(keeper, plain)
@@ -749,7 +749,7 @@ def test_a_selection_is_verified_restored_and_not_taken_for_the_whole(
     keeper.restore("shop", snapshot=part, rename="copy")
     counts = [client.copy[name].count_documents({}) for name in ("orders", "first", "totals", "ticks")]
     assert counts == [3, 1, 0, 0]
-    for name, cause in (("Logs", "logs exists"), ("a.b", "no name"), ("local", "reserved")):
+    for name, cause in (("Logs", "logs exists"), ("a.b", "not a valid database name"), ("local", "reserved")):
         with pytest.raises(InvalidInput, match=cause):
             keeper.restore("shop", rename=name)
     keeper.approval.answer = False

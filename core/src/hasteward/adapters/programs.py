@@ -34,7 +34,7 @@ class ProgramExit:
         if self.status < 0:
             with contextlib.suppress(ValueError):
                 return f"was ended by {signal.Signals(-self.status).name}"
-        return f"ended with {self.status}"
+        return f"exited with status {self.status}"
 
 
 def run_program(

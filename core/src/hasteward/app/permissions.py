@@ -143,6 +143,7 @@ def require_scratch(run: Execution, request: ClusterRequest, namespace: str) -> 
         if missing:
             raise PermissionDenied(
                 f"not allowed in namespace {namespace}: {', '.join(missing)}",
-                hint="kubectl apply -k deploy/verify   (a namespace for drills, with these rights)",
+                hint="kubectl apply -k deploy/verify   (a namespace for restore tests,"
+                " with these privileges)",
                 code="permission.missing",
             )

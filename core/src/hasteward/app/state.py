@@ -26,7 +26,7 @@ def unwritable(folder: Path, error: OSError) -> DependencyError:
     """Return the error for a state folder that cannot be written."""
     return DependencyError(
         f"cannot write to {folder}: {error.strerror}",
-        hint="set XDG_STATE_HOME to a folder that can be written, and is kept",
+        hint="set XDG_STATE_HOME to a writable, persistent directory",
         code="state.unwritable",
     )
 

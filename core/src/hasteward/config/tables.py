@@ -101,7 +101,7 @@ class Table:
         for name in names:
             if not any(name in {table.name, table.policy or table.name} for table in candidates.values()):
                 hint = (
-                    f"there are: {', '.join(candidates)}" if candidates else f"write a table [{key}.{name}]"
+                    f"there are: {', '.join(candidates)}" if candidates else f"add a section [{key}.{name}]"
                 )
                 raise self.wrong(key, f"there is no [{key}.{name}]", hint, "config.unknown_name")
         selected: dict[str, Table] = {}

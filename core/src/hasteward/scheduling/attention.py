@@ -386,7 +386,7 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
     A gap is a defect of a saved backup, such as missing data or a sudden drop in size.
     """
     accept_command = fact.accept or _command_line("accept", fact.flags)
-    accept_hint = f"if this is meant to be: {accept_command}"
+    accept_hint = f"if this is intended: {accept_command}"
     for gap in fact.gaps:
         if gap.accepted:
             continue

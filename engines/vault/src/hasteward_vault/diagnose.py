@@ -311,7 +311,7 @@ def _health_finding(
         case Health.NOT_STREAMING if claims_to_lead(member) and not is_repairable:
             # A server that was frozen during an election may never step down.
             summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
-            remedy = f"if that stays so, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
+            remedy = f"if that persists, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
             return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
         case Health.NOT_STREAMING:
             summary = f"{member.name} runs, but does not follow the leader"
@@ -372,7 +372,7 @@ def _about_disk_space(cluster: ClusterRef, evidence: Evidence, member: MemberEvi
         Diagnosis(
             "vault-disk",
             Severity.CRITICAL if volume.free == 0 else Severity.WARNING,
-            f"the volume of {member.name} is almost full; a server that cannot write its log stops",
+            f"the volume of {member.name} is almost full; a server that cannot write its Raft log stops",
             (f"{size(volume.free)} of {size(volume.size)} free",),
             remedy,
             member.name,

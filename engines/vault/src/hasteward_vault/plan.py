@@ -29,7 +29,7 @@ def dump_plan(cluster: ClusterRef, *, member: str, why: str, index: int | None, 
 
     `why` is the reason for choosing the member. `doubt` is why it is not proven to lead; "" if it is.
     """
-    notes = ["the snapshot is encrypted; only the unseal keys of its time can open it"]
+    notes = ["the snapshot is encrypted; only the unseal keys that were valid when it was taken can open it"]
     check = "check it against its own SHA256SUMS"
     if doubt:
         notes.append(f"{member} may not have the latest data: {doubt}")
@@ -218,8 +218,8 @@ def _plan_member_repair(
         acts.append(_remove_peer_step(peer, name))
     if not evidence.stateful_set.claim:
         raise Refused(
-            f"the StatefulSet has no volume claim template for the data of {name}, so it would not recreate"
-            " the volume",
+            f"the StatefulSet has no volumeClaimTemplate for the data of {name},"
+            " so it would not recreate the volume",
             hint=f"kubectl describe sts {evidence.stateful_set.name} -n {cluster.namespace}",
             code="plan.no_claim",
         )

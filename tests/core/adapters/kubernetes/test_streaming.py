@@ -68,7 +68,7 @@ def test_a_good_download_is_proven(context: Callable[..., EngineContext], dump: 
 def test_a_cut_download_is_never_proven(
     context: Callable[..., EngineContext], dump: Path, cut: int, accident: str
 ) -> None:
-    with pytest.raises(Unproven, match="without the producer's trailer"):
+    with pytest.raises(Unproven, match="before the program reported its exit status"):
         take(context(cut=cut, accident=accident), "cat", str(dump))
 
 

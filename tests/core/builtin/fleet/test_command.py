@@ -175,7 +175,7 @@ def test_an_empty_or_damaged_repository_is_unhealthy(desk: Workstation) -> None:
     assert desk.fleet().out.splitlines()[2:5] == [
         "damaged repository near: a check has found damage on 2026-01-02; 1 backup cannot be restored",
         "  next: hasteward check --backups-path near",
-        "empty repository far: no backup has come",
+        "empty repository far: no backup has arrived",
     ]
 
 

@@ -66,7 +66,7 @@ def test_without_a_schedule_only_a_maximum_age_promises_a_backup() -> None:
 
 def test_the_next_copy_is_expected_a_week_after_the_next_backup() -> None:
     listed = with_manifest(replace(data(1, schedule=DAILY), copied=True))
-    why = "the newest copy is of 2026-01-01; if copies are that rare, give --max-age"
+    why = "the newest copy is from 2026-01-01; if copies are that rare, give --max-age"
     expected = replace(EXPECTED, command="copy", due=at(9), patience=timedelta(days=1), why=why)
 
     (judgement,) = judged(listed, 1)

@@ -90,7 +90,7 @@ def test_the_old_restic_fetches_a_new_one_and_is_told_no_secret(cli: Any, old: P
     done = cli("install-restic", "--self-update")
 
     assert (failed.code, done.code, find_program().version) == (4, 0, "0.19.0")
-    assert "self-update ended with 1 and gave no restic" in failed.err
+    assert "self-update exited with status 1 and gave no restic" in failed.err
     assert "sesame" not in old.with_suffix(".seen").read_text()
 
 

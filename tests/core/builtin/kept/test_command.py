@@ -49,7 +49,7 @@ def test_the_data_of_one_run_is_discarded_and_then_the_rest(cli: Any, runs: tupl
         ((), 21, "confirmation required: this discard removes kept."),
         (("--dry-run",), 0, "removes: kept."),
         (("--older-than", "1", "--yes"), 0, "nothing to discard"),
-        (("", "--yes"), 3, "no kept data has the name"),
+        (("", "--yes"), 3, "no pre-restore copy has the name"),
         (("--mark", "", "--yes"), 3, "is marked as incomplete"),
     ],
 )

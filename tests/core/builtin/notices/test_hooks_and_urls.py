@@ -101,7 +101,7 @@ def test_a_program_gets_a_clean_environment_and_the_report(
 
 
 @pytest.mark.parametrize(
-    ("script", "words"), [("exit 3", "ended with 3"), ("sleep 60", "did not end within 0.3 s")]
+    ("script", "words"), [("exit 3", "exited with status 3"), ("sleep 60", "did not end within 0.3 s")]
 )
 def test_a_pre_hook_that_fails_refuses_the_run_and_post_still_runs(
     script: str, words: str, hook: Callable[..., Path], cli: Any, there: tuple[str, ...], monkeypatch: Env

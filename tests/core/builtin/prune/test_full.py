@@ -171,7 +171,7 @@ def test_what_the_defaults_remove_of_another_cluster_is_the_first_choice(host: H
     _, defaults, half = commands(host.tool.said("prune", "-c", "other", "--dry-run"))
 
     assert ("--keep-last=7" in defaults, "--keep-last=5" in half) == (True, True)
-    assert "try it again before you give up more" in host.follow(defaults)
+    assert "retry it before you remove more backups" in host.follow(defaults)
 
 
 @pytest.mark.long

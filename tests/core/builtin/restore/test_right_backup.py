@@ -65,7 +65,7 @@ def test_latest_is_none_if_all_are_damaged(cli: Any, there: tuple[str, ...], two
 
     done = cli("restore", *there, "--yes")
 
-    assert (done.code, "its cluster has no sound one" in done.err) == (22, True)
+    assert (done.code, "its cluster has no undamaged snapshot" in done.err) == (22, True)
 
 
 def test_a_backup_says_that_it_may_share_the_damage(cli: Any, there: tuple[str, ...], two: list[str]) -> None:

@@ -59,7 +59,7 @@ def test_a_restore_by_a_version_without_a_record_is_the_newest() -> None:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        (Restores.read("", [FIRST]).swapped("b", "5").text, "run b of 5. has kept nothing"),
+        (Restores.read("", [FIRST]).swapped("b", "5").text, "run b of 5. has no pre-restore copy"),
         (Restores.read("", [FIRST]).begun("b", "5").text, "run b of 5. has changed no live data"),
         (Restores.read("", [FIRST]).swapped("b", "5", undo=True).text, "undone already .by run b"),
         ('[["1","fir', "not known"),
@@ -146,7 +146,7 @@ def test_after_a_damaged_record_a_restore_is_undone_only_by_name() -> None:
 
     assert caught.value.code == "undo.older"
     assert caught.value.message == (
-        "the last restore (run (not known) of an unknown time) has kept nothing that could be put back;"
+        "the last restore (run (not known) of an unknown time) has no pre-restore copy to put back;"
         " there is an older one, run first of 1, which is undone only if you name it"
     )
 

@@ -74,7 +74,9 @@ def test_the_plan_names_what_is_lost() -> None:
         "old_shop (replaced data of database shop, 2.0 KiB, since 2026-03-01 00:00:00 UTC)",
         "new_1 (leftover data of database shop, ?)",
     )
-    assert plan.notes == ("kept data may be in no backup, and run a1 can no longer be undone",)
+    assert plan.notes == (
+        "a pre-restore copy may hold data that is in no backup, and run a1 can no longer be undone",
+    )
     assert (unmark.replaced, unmark.notes) == (("the mark of my shop",), ())
 
 
@@ -105,11 +107,11 @@ def test_skipped_data_is_named_with_the_command_that_removes_it() -> None:
 
     assert error.code == "discard.in_use"
     assert error.message == (
-        "kept data may hold new work, so my shop is not discarded: it is open;"
+        "a pre-restore copy may contain new writes, so my shop is not discarded: it is open;"
         " wiki is not discarded: it has changed"
     )
     assert error.hint == (
-        "stop what uses it, and save what was written to it; to remove it all the same:"
+        "stop what uses it, and save what was written to it; to remove it anyway:"
         " hasteward discard 'my shop' wiki --force"
     )
 
@@ -117,7 +119,7 @@ def test_skipped_data_is_named_with_the_command_that_removes_it() -> None:
 @pytest.mark.parametrize(
     ("asked", "message", "hint"),
     [
-        ({"names": ("old",)}, "no kept data has the name or the run 'old'", "hasteward get kept"),
+        ({"names": ("old",)}, "no pre-restore copy has the name or the run id 'old'", "hasteward get kept"),
         ({"mark": "old"}, "no database 'old' is marked as incomplete", "hasteward get kept"),
         (
             {"mark": "old", "older_than": 1},
@@ -133,9 +135,7 @@ def test_a_wrong_choice_says_what_to_do(asked: dict[str, Any], message: str, hin
     assert (caught.value.message, caught.value.hint) == (message, hint)
 
 
-@pytest.mark.parametrize(
-    ("run", "undo"), [("b2", "to take that restore back: hasteward undo b2; "), ("", "")]
-)
+@pytest.mark.parametrize(("run", "undo"), [("b2", "to undo that restore: hasteward undo b2; "), ("", "")])
 def test_a_live_database_is_offered_an_undo_only_if_its_run_is_known(run: str, undo: str) -> None:
     with pytest.raises(InvalidInput, match="my shop is live") as caught:
         Unwanted(("my shop",)).choose([replace(MARKED, run=run)], NOW)
@@ -147,7 +147,7 @@ def test_the_plan_cannot_be_undone_and_its_token_covers_all_that_is_listed() -> 
     plan = discard_plan(CLUSTER, [MARKED], [OLD, MARKED])
 
     assert plan == Plan(
-        f"discard kept data of {CLUSTER}",
+        f"discard pre-restore copies of {CLUSTER}",
         steps=(Step("remove the mark of my shop", Reversal.FORWARD_ONLY),),
         gives_up=("the mark of my shop (its backups will count as whole)",),
         verb="removes",

@@ -105,7 +105,10 @@ def test_a_folder_of_4866807c_stays_as_long_as_its_guard_lives(room: Path) -> No
 
 
 def test_a_disk_without_room_for_it_is_refused() -> None:
-    with pytest.raises(Untried, match="free, but the drill needs"), scratch_folder(context(), "", 1 << 60):
+    with (
+        pytest.raises(Untried, match="free, but the restore test needs"),
+        scratch_folder(context(), "", 1 << 60),
+    ):
         pass
 
 

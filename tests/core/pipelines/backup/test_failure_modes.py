@@ -46,13 +46,13 @@ def assert_no_backup(world: Any, done: Any, words: str) -> None:
 def test_output_cut_off_behind_a_success_makes_no_backup(struck: Any) -> None:
     world, done = struck("backup", table.Frame("dump", "stdout", "false"))
 
-    assert_no_backup(world, done, "without the producer's trailer (the server reported success)")
+    assert_no_backup(world, done, "before the program reported its exit status (the server reported success)")
 
 
 def test_bytes_that_a_half_closed_proxy_dropped_make_no_backup(struck: Any) -> None:
     world, done = struck("backup", table.Frame("dump", "stdout", "missing", "last"))
 
-    assert_no_backup(world, done, "without the producer's trailer")
+    assert_no_backup(world, done, "before the program reported its exit status")
 
 
 def test_a_missing_status_is_not_a_success(struck: Any) -> None:

@@ -101,7 +101,7 @@ def test_a_refusal_names_its_choices_and_the_fence(held: ToyWorld) -> None:
 def test_the_next_repair_works_behind_the_fence_and_lifts_it(held: ToyWorld) -> None:
     assert held.repair(held.engine, OVERWRITE).well
 
-    assert "planned anew" in held.approval.plans[-2].notes[-1]
+    assert "planned again" in held.approval.plans[-2].notes[-1]
     assert held.approval.plans[-1].steps[-1].text == "undo: fence box-3"
     assert held.kubernetes.writes.count("replace configmaps fences") == 2
     assert (held.unfinished, held.fences) == (False, "box-9")

@@ -222,8 +222,8 @@ def test_a_restore_that_fails_without_a_fault_of_the_snapshot_is_no_verdict(
         verify(world)
 
     assert (caught.value.code, caught.value.exit_code) == ("verify.untried", ExitCode.DEPENDENCY)
-    assert caught.value.message.endswith(f"could not be tried, so there is no verdict on it: {error.message}")
-    assert caught.value.hint.startswith(error.hint or "provide what the message names")
+    assert caught.value.message.endswith(f"could not be tested, so it has no verdict: {error.message}")
+    assert caught.value.hint.startswith(error.hint or "provide what is missing")
     assert newest(world).verdict is None
 
 

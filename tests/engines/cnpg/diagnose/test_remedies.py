@@ -270,7 +270,7 @@ def test_only_a_volume_that_was_listed_and_is_empty_holds_no_data() -> None:
 def test_a_claim_that_is_on_its_way_is_waited_for(state: ClaimState) -> None:
     waiting = replace(stopped(0x80), claim=Known(state, "claims"), files=Absent("no data"), comparisons=())
 
-    assert remedy(waiting) == (Remediation.WAIT, f"its volume claim is {state.value}")
+    assert remedy(waiting) == (Remediation.WAIT, f"its PVC is {state.value}")
 
 
 def test_members_that_were_promoted_apart_have_equal_timelines_and_are_not_taken_for_equal() -> None:

@@ -237,7 +237,7 @@ def test_doubts_about_the_cluster(cluster: Reading[ClusterFacts], doubt: str) ->
 
 
 def test_without_the_lists_nobody_is_proven() -> None:
-    found = replace(evidence(STANDBY), inventory=Unread("the list of volume claims: 503"))
+    found = replace(evidence(STANDBY), inventory=Unread("the list of PVCs: 503"))
 
     assert "the members could not be listed" in analyse(found).reason
 

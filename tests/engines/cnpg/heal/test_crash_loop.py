@@ -110,7 +110,7 @@ def test_files_do_not_count_if_it_is_unknown_whether_the_volume_was_replaced(
 
     found = world.triage(ENGINE, Depth.DEEP).evidence_as(Evidence)
 
-    assert found.members[0].files == Unread("the volume claim of pg-1: no answer")
+    assert found.members[0].files == Unread("the PVC of pg-1: no answer")
 
 
 @dataclass

@@ -95,7 +95,7 @@ def test_needed_wal_stays_and_the_refusal_names_its_consumer_and_a_larger_volume
     ("restart", "helps", "held"),
     [
         (1, ": enlarge spec.storage.size of the Cluster", 64),
-        (3, ", and its next checkpoint frees 32 MiB of WAL that nobody needs", 32),
+        (3, ", and its next checkpoint frees 32 MiB of WAL that is no longer needed", 32),
     ],
 )
 def test_triage_names_the_slot_that_retains_the_wal_of_a_stopped_primary(

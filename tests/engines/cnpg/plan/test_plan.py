@@ -96,7 +96,7 @@ def kinds(plan: RepairPlan) -> list[str]:
             seen(replace(FIRST, claim=FAILED), SECOND),
             "PROMOTE",
             "no_claim",
-            "claim of pg-1 could not be read",
+            "PVC of pg-1 could not be read",
             TRIAGE,
         ),
         (seen(FIRST), "RELIEF", "no_space", "it is no longer a member", TRIAGE),

@@ -325,7 +325,7 @@ def test_the_failure_of_an_init_container_is_read_in_each_state(
     api.add(PODS, pod)
     api.logs["past-1", BOOTSTRAP, previous] = ENDED_EARLY
 
-    with pytest.raises(Refused, match="does not lead to that moment: FATAL: recovery ended before"):
+    with pytest.raises(Refused, match="does not reach that point in time: FATAL: recovery ended before"):
         awaited(context)
 
 

@@ -164,7 +164,7 @@ def test_nothing_is_decided_without_the_list_of_members(members: tuple[MemberEvi
 
     assert (verdict.authority, verdict.newest, verdict.illegible) == (Authority.UNDETERMINABLE, (), ())
     assert verdict.questions[0] == OpenQuestion(
-        Uncertainty.INVENTORY, "the pods and claims could not be listed (timed out)"
+        Uncertainty.INVENTORY, "the pods and PVCs could not be listed (timed out)"
     )
 
 
@@ -245,7 +245,7 @@ def test_among_equals_the_primary_leads_if_its_files_open(
     assert (verdict.leader, verdict.newest) == (newest[0], newest)
 
 
-LOST = "; if its data is lost for good, delete claim storage-db-1 to go on without it"
+LOST = "; if its data is lost for good, delete PVC storage-db-1 to continue without it"
 
 
 @pytest.mark.parametrize(

@@ -166,7 +166,7 @@ def test_without_the_right_to_read_the_class_both_ways_are_named(stage: Stage) -
     either, other = larger(stage).splitlines()
 
     assert either.endswith(patch("pvc storage-db-2", '{"resources":{"requests":{"storage":"2Gi"}}}'))
-    assert other.startswith("or, if its storage class does not allow that, let new claims be larger")
+    assert other.startswith("or, if its storage class does not allow that, raise the size of new PVCs")
 
 
 @pytest.mark.parametrize("own", [{"recovered": None, "gvwstate": ""}, {"gvwstate": gvwstate(node(2, 9))}])

@@ -46,8 +46,8 @@ def test_a_member_that_may_have_data_of_its_own_is_not_restarted(third: MemberEv
     ],
 )
 def test_nobody_is_told_to_delete_a_claim_that_may_still_be_read(hope: dict[str, Any]) -> None:
-    assert "delete claim" in analyse(seen(stopped(0, 10), member(1, pod=NOTHING))).verdict.reason
-    assert "delete claim" not in analyse(seen(stopped(0, 10), member(1, **hope))).verdict.reason
+    assert "delete PVC" in analyse(seen(stopped(0, 10), member(1, pod=NOTHING))).verdict.reason
+    assert "delete PVC" not in analyse(seen(stopped(0, 10), member(1, **hope))).verdict.reason
 
 
 def test_a_server_that_was_killed_for_its_memory_is_not_explained_by_its_log() -> None:

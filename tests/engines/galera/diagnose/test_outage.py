@@ -80,7 +80,7 @@ def test_while_the_operator_stops_the_members_nobody_is_told_to_delete_a_claim(s
     reason = stage.triage(deep=True).authority_reason
 
     assert "db-0: its server is being stopped" in reason
-    assert "delete claim" not in reason
+    assert "delete PVC" not in reason
 
 
 def test_servers_that_the_operator_has_started_are_described_in_plain_words(stage: Stage) -> None:
@@ -281,7 +281,7 @@ def test_a_member_that_cannot_be_read_stops_the_repair_by_name(stage: Stage) -> 
         stage.plan()
 
     assert "db-2 was not shut down cleanly, and its position was not recovered" in caught.value.message
-    assert "delete claim" not in caught.value.message, "that would destroy what can be captured"
+    assert "delete PVC" not in caught.value.message, "that would destroy what can be captured"
 
 
 def test_a_deleted_claim_is_proof_that_its_data_is_given_up(stage: Stage) -> None:

@@ -323,12 +323,12 @@ def test_other_servers_are_no_obstacle_unless_they_have_taken_over(other: Json) 
     ("other", "primary", "said"),
     [
         *(
-            (DETACHED | {"position": at}, "db-0", "db-2 is no replica either")
+            (DETACHED | {"position": at}, "db-0", "db-2 is not a replica either")
             for at in ("0-12-10", "0-12-9", "0-10-9,1-12-1")
         ),
         ({}, "db-2", "it replicates from db-0.db-internal"),
         ({}, "db-1", "does not answer: its server does not run"),
-        ({}, "db-7", "which is no member"),
+        ({}, "db-7", "which is not a member"),
     ],
 )
 def test_a_status_that_the_servers_contradict_is_refused(other: Json, primary: str, said: str) -> None:

@@ -273,7 +273,7 @@ def test_servers_that_are_started_while_their_files_are_read_are_stopped_first()
     truth, world = galera_start.make("restarting")
     report = world.triage(_Addressed().addressed(), Depth.DEEP)
 
-    assert "delete claim" not in report.authority_reason
+    assert "delete PVC" not in report.authority_reason
     assert repair_now(world).well
     assert set(truth.rows.values()) == {SHOP | {"pot"}}
     assert (world.unfinished, world.helpers) == (False, [])

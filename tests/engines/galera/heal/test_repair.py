@@ -160,7 +160,7 @@ def test_a_capture_that_fails_keeps_the_member_down_because_a_restart_could_lose
     with pytest.raises(RunFailed, match="it stays down until its data is captured"):
         world.repair(engine(), request)
     held = truth.rows["db-2"]
-    with pytest.raises(Refused, match="cannot undo any more: a forward-only step has begun"):
+    with pytest.raises(Refused, match="cannot undo any more: an irreversible step has begun"):
         world.undo(engine())
     world.next_run()
     world.repair(engine(), request)

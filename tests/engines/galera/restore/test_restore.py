@@ -94,7 +94,7 @@ def test_a_member_that_cannot_count_stops_a_restore(site: Site) -> None:
     before = site.content()
     site.kubernetes.faults.append(testing.StreamFault(testing.Loss.CUT, 0, match="CHECKSUM"))
 
-    with pytest.raises(Unproven, match="without the producer's trailer"):
+    with pytest.raises(Unproven, match="before the program reported its exit status"):
         site.restore(ENGINE)
 
     assert (site.content(), site.residue()) == (before, [])
@@ -210,7 +210,7 @@ def test_a_table_that_the_plan_has_not_seen_is_kept_despite_no_keep_old(site: Si
     (kept,) = restore(ENGINE, context, CLUSTER, site.repository, request).outcome.kept
 
     assert site.database.schemas[kept].tables["later"] == "a row"
-    with pytest.raises(Refused, match="nothing kept of other, so only a part"):
+    with pytest.raises(Refused, match="no pre-restore copy of other, so only a part"):
         site.undo(ENGINE)
 
 
@@ -221,7 +221,7 @@ def test_kept_data_that_has_lost_a_table_is_put_back_only_by_name(site: Site) ->
     run = site.database.schemas[kept].own["hasteward_kept"]["run"].decode()
     del site.database.schemas[kept].tables["item"]
 
-    with pytest.raises(Refused, match=r"nothing kept of shop\.item"):
+    with pytest.raises(Refused, match=r"no pre-restore copy of shop\.item"):
         site.undo(ENGINE)
     assert undo(ENGINE, site.context(), CLUSTER, run).undone[-1] == "schema shop is put back without item"
 

@@ -128,7 +128,7 @@ def test_an_undo_names_what_it_cannot_take_back(shop: Any, steward: Any) -> None
     steward.backup()
     steward.restore(keep_old=False)
     dropped = steward.last
-    with pytest.raises(Refused, match=f"run {dropped} has kept nothing"):
+    with pytest.raises(Refused, match=f"run {dropped} has no pre-restore copy"):
         steward.undo(dropped)
     steward.restore("shop")
     first = steward.last
@@ -218,7 +218,7 @@ def test_what_stands_in_the_way_is_named_and_nothing_is_touched(
 
 
 def test_a_server_without_a_schema_makes_no_backup(mariadb: Any, steward: Any) -> None:
-    with pytest.raises(Refused, match="has no schema of a user"):
+    with pytest.raises(Refused, match="has no user schema"):
         steward.backup()
     assert steward.repository.listed == []
 

@@ -116,7 +116,9 @@ def test_a_failing_grant_is_reported_and_the_others_are_applied(shop: Any, stewa
     steward.reporter.events.clear()
     steward.restore("shop")
     assert "restore.account" in steward.reporter.warnings()
-    assert any("lacks what the snapshot gives it" in note for note in steward.approval.plans[-1].notes)
+    assert any(
+        "lacks grants that it has in the snapshot" in note for note in steward.approval.plans[-1].notes
+    )
 
 
 def test_a_replica_that_can_be_written_to_is_not_restored_into(shop: Any, steward: Any) -> None:

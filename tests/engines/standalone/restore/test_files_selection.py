@@ -138,7 +138,7 @@ def test_a_restore_into_another_directory_leaves_the_source_alone(either: Any, s
     )
     with pytest.raises(Refused, match="is not empty"):
         either.restore(into=str(uploads))
-    with pytest.raises(InvalidInput, match="uploads/conf is no directory"):
+    with pytest.raises(InvalidInput, match="uploads/conf is not a writable directory"):
         either.restore(into=str(uploads / "conf" / "below"))
     either.undo(into=str(into))
     assert texts(into) == {}

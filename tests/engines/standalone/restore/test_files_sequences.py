@@ -404,7 +404,7 @@ def test_an_undo_after_a_discard_is_refused(keeper: Any) -> None:
     keeper.restore()
     keeper.discard()
 
-    with pytest.raises(Refused, match="its kept data was discarded"):
+    with pytest.raises(Refused, match="the copy was discarded"):
         keeper.undo()
 
 

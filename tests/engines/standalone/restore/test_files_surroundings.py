@@ -155,7 +155,7 @@ def test_a_file_in_a_read_only_directory_is_refused_before_anything_moves(keeper
     (data / "a.log").write_text("changed")
     (data / "modules" / "one").chmod(0o555)
 
-    with pytest.raises(Refused, match="modules/one is no directory that can be written"):
+    with pytest.raises(Refused, match="modules/one is not a writable directory"):
         keeper.restore(include_path=("a.log", "file"))
 
     assert (data / "a.log").read_text() == "changed"

@@ -60,7 +60,7 @@ def test_a_voter_is_lost_if_it_runs_empty_or_has_no_volume() -> None:
             member(2, pod=pod(running=False), claim=Known("pv-2", "api")),
             (
                 "does not run, but its data still exists (volume pv-2); it may have the latest data:"
-                " start it again; it counts as lost only without its volume claim"
+                " start it again; it counts as lost only without its PVC"
             ),
         ),
     ],

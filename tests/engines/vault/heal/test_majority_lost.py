@@ -194,8 +194,8 @@ def test_a_member_that_is_down_with_its_data_blocks_recovery_even_with_force() -
 
     assert report.authority is Authority.UNDETERMINABLE
     assert (
-        "bao-1 does not run, but its data still exists (volume pv-7); it may have the latest data: start it"
-        " again; it counts as lost only without its volume claim"
+        "bao-1 does not run, but its data still exists (volume pv-7); it may have the latest data:"
+        " start it again; it counts as lost only without its PVC"
     ) in report.authority_reason
     assert any(d.id == "vault-may-return" and d.member == "bao-1" for d in report.diagnoses)
     for instance in (None, 0, 1, 2):
@@ -207,7 +207,7 @@ def test_a_member_that_is_down_with_its_data_blocks_recovery_even_with_force() -
 def test_a_member_that_is_down_and_has_no_claim_is_gone() -> None:
     stage = lost()
     down(stage, "bao-1", claim=False)
-    assert "bao-1 does not run, and there is no claim data-bao-1" in triaged(stage).authority_reason
+    assert "bao-1 does not run, and there is no PVC data-bao-1" in triaged(stage).authority_reason
 
     run(stage, FakeRepository(), instance=0, force=True)
 

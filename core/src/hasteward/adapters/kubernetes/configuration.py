@@ -157,7 +157,7 @@ def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
     except ValueError:
         valid = False
     if not valid:
-        raise kubeconfig_error(cluster.file, f"the server of {cluster} is no address")
+        raise kubeconfig_error(cluster.file, f"the server of {cluster} is not a valid address")
     return server
 
 

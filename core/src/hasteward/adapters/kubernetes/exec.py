@@ -216,7 +216,7 @@ class PodExec:
         """Collect a part of the status message, and return the exit status once it is complete."""
         self._status += payload
         if len(self._status) > _STATUS_LIMIT:
-            raise ProtocolError("a status without end")
+            raise ProtocolError("an oversized status message")
         status = parse_status(bytes(self._status)) if last else None
         self._has_status |= status is not None
         return status

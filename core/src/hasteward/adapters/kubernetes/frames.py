@@ -194,7 +194,7 @@ class Decoder:
         """Start a data frame. Raise ProtocolError unless it starts a binary message or continues one."""
         if opcode == Opcode.CONTINUATION:
             if not self._in_message:
-                raise ProtocolError("a continuation of nothing")
+                raise ProtocolError("a continuation frame without a first frame")
         elif opcode != Opcode.BINARY:
             raise ProtocolError(f"a frame with opcode {opcode} where binary was agreed")
         elif self._in_message:

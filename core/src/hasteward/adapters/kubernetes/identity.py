@@ -65,7 +65,7 @@ class TokenFile:
             self._token = self._path.read_text(encoding="utf-8-sig").strip() or self._token
         except (OSError, ValueError) as error:
             if not self._token:
-                why = error.strerror if isinstance(error, OSError) else "it is no text"
+                why = error.strerror if isinstance(error, OSError) else "it is not text"
                 raise InvalidInput(
                     f"the token file {self._path} cannot be read: {why}", code="kubeconfig.broken"
                 ) from None

@@ -36,7 +36,7 @@ class KubeconfigEntry:
         """
         value = self.body.get(key)
         if isinstance(value, dict | list):
-            raise kubeconfig_error(self.file, f"{key} of {self} is no text")
+            raise kubeconfig_error(self.file, f"{key} of {self} is not text")
         return "" if value is None else str(value)
 
     def flag(self, key: str) -> bool:
@@ -117,7 +117,7 @@ def _entries(file: Path, content: dict[str, Any], kind: str) -> Iterable[tuple[s
     """Yield the name and body of each context, cluster or user. Refuse malformed and duplicate entries."""
     rows = content.get(f"{kind}s") or []
     if not isinstance(rows, list):
-        raise kubeconfig_error(file, f"{kind}s is no list")
+        raise kubeconfig_error(file, f"{kind}s is not a list")
     seen = set()
     for row in rows:
         if not isinstance(row, dict) or "name" not in row:

@@ -213,7 +213,7 @@ class KubernetesApi:
             for line in _lines(response.stream(65536)):
                 event = json.loads(line)
                 if not isinstance(event, dict):
-                    raise ApiUnavailable(f"{request}: the API server sent an event that is no object")
+                    raise ApiUnavailable(f"{request}: the API server sent an event that is not an object")
                 if event.get("type") == "ERROR":
                     payload = event.get("object")
                     status = payload if isinstance(payload, dict) else {}
@@ -451,7 +451,7 @@ def _lines(chunks: Iterator[bytes]) -> Iterator[bytes]:
         rest += chunk
         if b"\n" not in chunk:
             if len(rest) > _WATCH_LINE_LIMIT:
-                raise ValueError("a watch event without end")
+                raise ValueError("an oversized watch event")
             continue
         cut = rest.rindex(b"\n", start) + 1
         whole = bytes(rest[:cut])

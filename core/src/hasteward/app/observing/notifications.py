@@ -18,7 +18,7 @@ from hasteward.scheduling.attention import GAP, Reason
 SENT_IN_PART = "notify.partial"
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+]*(?=://\S)")
 _MEANT_AS_URL = re.compile(r"[^@&?=]*(:/|//)|mailtos?:")
-NO_URL = "an address gets no messages, because it does not begin with a scheme such as mailto://"
+NO_URL = "an address gets no notifications, because it does not begin with a scheme such as mailto://"
 #: a message is read on a phone, so further parts are only named, and the rest is counted
 _MAX_DETAILED = 3
 _MAX_LISTED = 10
@@ -294,7 +294,7 @@ def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
         if plugin.call("send", url=url, message=message, seconds=seconds):
             return
     plugins.require("mail", f"a message by {scheme(url)}")
-    raise RunFailed(f"no plugin sends messages by {scheme(url)}", code="notify.url")
+    raise RunFailed(f"no plugin sends notifications by {scheme(url)}", code="notify.url")
 
 
 def titled(subject: ClusterRef | str, words: str) -> str:

@@ -157,7 +157,7 @@ def _lists_all_gaps(answer: Envelope) -> bool:
 def _failure(work: Assignment, answer: Envelope) -> FailedRun:
     """Describe a failed run for a notification, with its cause, a hint and exactly one command to run."""
     code = "job.failed" if work.is_job else "run.failed"
-    cause = f"it ended with exit code {answer.exit_code}"
+    cause = f"it exited with status {answer.exit_code}"
     lines: list[str] = []
     if answer.errors:
         code = answer.errors[0].code

@@ -108,9 +108,10 @@ class BackupData(Result):
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
         if database in self.left_out:
             text = (
-                f"snapshot {self.snapshot[:8]} lacks database {database}, whose dump migrations kept breaking"
+                f"snapshot {self.snapshot[:8]} lacks database {database},"
+                " because migrations kept interrupting its dump"
             )
-            hint = "run the same command again when they have ended"
+            hint = "run the same command again when the migrations have ended"
         elif database in self.changing:
             text = f"snapshot {self.snapshot[:8]} may lack rows of database {database}, which kept changing"
             hint = (
@@ -123,7 +124,7 @@ class BackupData(Result):
                 f"to see which restore to repeat or undo: hasteward get kept {flags};"
                 f" if it is whole: hasteward discard {flags} --mark {shlex.quote(database)}"
             )
-        text += "; the backup is saved, but is not `latest` for it"
+        text += "; the backup is saved, but does not count as `latest` for that database"
         return error_data(RunFailed(text, hint=hint, code="backup.incomplete"))
 
     def _gap_error(self, gap: GapData) -> ErrorData:

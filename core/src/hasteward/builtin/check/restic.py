@@ -175,7 +175,7 @@ def _require_allowed(location: str, complaints: Iterable[str]) -> None:
     if denials:
         raise PermissionDenied(
             f"a file in {redact_location(location)} may not be read, so its state is not known: {denials[0]}",
-            hint="give these credentials the right to read every file of the repository, then check again",
+            hint="give these credentials permission to read every file of the repository, then check again",
             code="check.denied",
         )
 

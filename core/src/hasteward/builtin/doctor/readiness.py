@@ -80,7 +80,7 @@ def _check_privileges(kubernetes: Kubernetes, namespace: str, info: EngineInfo, 
         lacking[command] = [str(right) for right in needs if str(right) in missing]
     allowed = [command for command, lacks in lacking.items() if required[command] and not lacks]
     if not missing:
-        return Check("rights", f"{info.name}: all that it needs in namespace {namespace}")
+        return Check("rights", f"{info.name}: has all required privileges in namespace {namespace}")
     if not allowed and not needed:
         text = f"{info.name}: no cluster is declared in namespace {namespace}; one would need"
         return Check("rights", f"{text} {', '.join(sorted(missing))}")

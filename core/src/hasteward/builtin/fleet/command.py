@@ -34,7 +34,7 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
     else:
         for series in data.series:
             title = f"{name} ({', '.join(series.selection)})" if series.selection else name
-            yield f"{title} is {paint.good('retired')}; its last backup is of {moment(series.last)}"
+            yield f"{title} is {paint.good('retired')}; its last backup is from {moment(series.last)}"
 
 
 def _work(inputs: Inputs) -> Work:

@@ -313,7 +313,7 @@ def _describe_repository(contents: RepositoryContents, now: datetime) -> _Reposi
         why = next(fact.text for fact in facts if isinstance(fact, Damaged))
         data = replace(data, state=RepositoryState.DAMAGED, reason=why, damage_found=damage.found)
     elif not contents.backups:
-        data = replace(data, state=RepositoryState.EMPTY, reason="no backup has come")
+        data = replace(data, state=RepositoryState.EMPTY, reason="no backup has arrived")
         empty = Obstacle(
             about="repository",
             code="repository.empty",

@@ -335,7 +335,7 @@ def _expect_next_backup(
     why_unknown = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
     if not timetable:
         return SeriesAssessment(BackupState.UNKNOWN, why_unknown, series)
-    why = f"the newest copy is of {newest.time:%Y-%m-%d}; if copies are that rare, give --max-age"
+    why = f"the newest copy is from {newest.time:%Y-%m-%d}; if copies are that rare, give --max-age"
     due = timetable.next(newest.time) + copied_every
     fact = replace(last_backup, due=due, patience=timedelta(days=1), why=why)
     return SeriesAssessment(BackupState.UNKNOWN, why_unknown, series, facts=(fact,))

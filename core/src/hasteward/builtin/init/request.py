@@ -97,8 +97,8 @@ class InitRequest:
                 raise Refused(
                     f"the repository of {self.repository.name} is lost: it has existed, and now there is"
                     f" none at {without_passwords(self.repository.location)}",
-                    hint="bring its volume or bucket back; to give up its backups and begin anew:"
-                    f" {force_command}",
+                    hint="bring its volume or bucket back; to abandon its backups and start a new"
+                    f" repository: {force_command}",
                     code="repository.gone",
                 )
             data = self._create_or_accept(run, repository, like)
@@ -165,7 +165,7 @@ class InitRequest:
             force_command = command_for(self.repository.location, self.repository.words, "init", "--force")
             raise Refused(
                 f"the repository at {without_passwords(self.repository.location)} was deleted",
-                hint=f"{error.hint}; to give it up and begin anew: {force_command}",
+                hint=f"{error.hint}; to abandon it and start a new repository: {force_command}",
                 code="repository.gone",
             ) from error
 

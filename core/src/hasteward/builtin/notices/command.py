@@ -38,7 +38,7 @@ class NotifyRequest:
         from hasteward.app.observing.notifications import Message, scheme, send
         from hasteward.builtin.notices.messages import origin
 
-        body = "You will get a message here when a run fails, and when it is well again."
+        body = "You will get a notification here when a run fails, and when the problem is resolved."
         problems = []
         for number, url in enumerate(self.urls, 1):
             try:
@@ -64,7 +64,7 @@ def _work(inputs: Inputs) -> Work:
     urls = checked_urls(inputs.settings.items("notify"), "notify (HASTEWARD_NOTIFY)")
     if not urls:
         raise InvalidInput(
-            "no URL for messages is configured",
+            "no notification URL is configured",
             hint='write notify = ["..."] at the top of the configuration file, or set HASTEWARD_NOTIFY',
             code="setting.missing",
         )

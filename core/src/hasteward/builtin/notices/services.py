@@ -53,7 +53,7 @@ def send(url: str, message: Message, seconds: float) -> None:
     channel = scheme(url) + _mail_server(services[0], url)
     if any(line.level == "INFO" and line.message.startswith("Sent ") for line in logs):
         raise RunFailed(f"not all recipients of {channel} got the message: {reason}", code=SENT_IN_PART)
-    raise RunFailed(f"no message was sent by {channel}: {reason}", code="notify.failed")
+    raise RunFailed(f"no notification was sent by {channel}: {reason}", code="notify.failed")
 
 
 def _failure_reason(logs: list[Any], url: str) -> str:
@@ -106,7 +106,11 @@ def _greeting_problem(service: Any, server: str, seconds: float) -> str:
         return f"{server} does not answer: {error.strerror}"
     except (ValueError, OverflowError):
         return f"{server} has an invalid name or port"
-    return "" if greeting.startswith(b"220") else f"{server} does not answer that it takes mail"
+    return (
+        ""
+        if greeting.startswith(b"220")
+        else f"{server} does not answer with an SMTP greeting that accepts mail"
+    )
 
 
 def _mail_server(service: Any, url: str) -> str:

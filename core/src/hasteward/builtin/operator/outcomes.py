@@ -239,7 +239,7 @@ def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case
             text = "no damage found"
         case TaskKind.STATS:
             text = f"{counted(count('backups'), 'backup')}, {size(count('stored'))}"
-    return f"{text}; its last commit is of {facts['lastCommit']}" if facts.get("lastCommit") else text
+    return f"{text}; its last commit was at {facts['lastCommit']}" if facts.get("lastCommit") else text
 
 
 def number_in(facts: Mapping[str, object], name: str) -> int:

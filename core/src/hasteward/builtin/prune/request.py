@@ -216,7 +216,7 @@ class PruneRequest:
         removed = {snapshot.id for snapshot in data.removed}
         hints = self._space_hints(run, [snapshot for snapshot in snapshots if snapshot.id not in removed])
         if removed:
-            hints = ("if a backup has failed, try it again before you give up more", *hints)
+            hints = ("if a backup has failed, retry it before you remove more backups", *hints)
         return replace(data, choices=hints)
 
     def _space_hints(self, run: Execution, remaining: Sequence[Snapshot]) -> tuple[str, ...]:
@@ -464,7 +464,7 @@ def _rebuild_index(
     """Carry out ``--rebuild-index``: free space on a full local disk without removing any snapshot."""
     if disk is None:
         raise InvalidInput(
-            "--rebuild-index is for a repository in a directory or on a claim",
+            "--rebuild-index is for a repository in a directory or on a PVC",
             hint="run it on the server, with the repository's path",
             code="setting.conflict",
         )

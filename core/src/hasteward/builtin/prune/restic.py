@@ -208,4 +208,7 @@ def _space_hint(disk: Disk | None) -> str:
     if disk is None:
         return "free a few MiB on the server for a lock and a new index, and prune again"
     estimate = "" if disk.may_lack_index() else f" (about {size(disk.index_size() + _LOCK_BYTES)})"
-    return f"prune again when `df` and `df -i` show room at {disk.path} for a lock and a new index{estimate}"
+    return (
+        f"prune again when `df` and `df -i` show free space at {disk.path} for a lock and a new"
+        f" index{estimate}"
+    )

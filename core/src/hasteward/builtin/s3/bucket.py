@@ -113,7 +113,7 @@ class Bucket:
         """Return whether these credentials can delete permanently. Tested on a file that does not exist."""
         missing = f"{self.prefix}data/{secrets.token_hex(32)}"
         try:
-            with self._translate_errors("asking what may be removed from"):
+            with self._translate_errors("checking the delete permissions on"):
                 self._client.delete_object(Bucket=self.name, Key=missing, VersionId="null")
         except PermissionDenied:
             return False
@@ -126,7 +126,7 @@ class Bucket:
         does not exist.
         """
         try:
-            with self._translate_errors("asking what may be removed from"):
+            with self._translate_errors("checking the delete permissions on"):
                 self._client.delete_object(
                     Bucket=self.name, Key=f"{self.prefix}probe-{secrets.token_hex(16)}"
                 )

@@ -109,7 +109,7 @@ class LocalMachine:
             if names or contents.name in self._used_by_plugins or all_repositories_count:
                 evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
-                self._run.warn("repository.unread", f"{contents.name} is not judged: {contents.unread}")
+                self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def explain(self, error: HastewardError) -> None:

@@ -104,7 +104,7 @@ def _work(inputs: Inputs) -> Work:
 
         if inputs.typed("snapshot") or instance is not None:
             raise InvalidInput(
-                "--method native tries the archive, and no snapshot",
+                "--method native tests the database's own archive, not a snapshot",
                 hint="omit --snapshot and -i",
                 code="setting.conflict",
             )

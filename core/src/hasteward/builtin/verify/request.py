@@ -52,7 +52,7 @@ class SeriesDrillData(Result):
     def __str__(self) -> str:
         ending = f"snapshot {self.snapshot[:8]} is {self.verdict or 'to be tried'}"
         name = ", ".join(self.selection) or "the whole cluster"
-        return f"another series ({name}): {self.failure.message if self.failure else ending}"
+        return f"another retention group ({name}): {self.failure.message if self.failure else ending}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -195,7 +195,7 @@ class Restores:
         if last.undo:
             reason = f"the last restore is undone already (by run {last.run})"
         else:
-            did = "has kept nothing that could be put back" if last.live else "has changed no live data"
+            did = "has no pre-restore copy to put back" if last.live else "has changed no live data"
             reason = f"the last restore (run {last.run} of {last.when}) {did}"
         raise Refused(
             f"{reason}; there is an older one, run {candidate.run} of {candidate.when},"
@@ -228,7 +228,7 @@ class Restores:
 def nothing_kept(run: str) -> Refused:
     """Return the refusal to undo a run that has no kept data."""
     return Refused(
-        f"run {run} cannot be undone: it has kept nothing, or its kept data was discarded",
+        f"run {run} cannot be undone: it made no pre-restore copy, or the copy was discarded",
         hint="hasteward get backups   # restore from a backup instead",
         code="undo.nothing_kept",
     )

@@ -104,7 +104,7 @@ class Unwanted:
             if name in incomplete:
                 raise _live_database_error(name, incomplete[name].run)
             if not name or not any(name in _names_of(data) for data in candidates):
-                raise _not_listed_error(f"no kept data has the name or the run {name!r}")
+                raise _not_listed_error(f"no pre-restore copy has the name or the run id {name!r}")
         if self.names:
             candidates = [data for data in candidates if _names_of(data) & set(self.names)]
         elif self.older_than is not None:
@@ -131,7 +131,7 @@ def _names_of(data: KeptData) -> set[str]:
 
 def _live_database_error(name: str, run: str) -> InvalidInput:
     """Return the error for an attempt to discard a live database that the restore `run` left incomplete."""
-    undo = f"to take that restore back: hasteward undo {shlex.quote(run)}; " if run else ""
+    undo = f"to undo that restore: hasteward undo {shlex.quote(run)}; " if run else ""
     return InvalidInput(
         f"{name} is live, and may have been written to since its restore; it is never discarded",
         hint=f"{undo}if it is whole: hasteward discard --mark {shlex.quote(name)}",
@@ -163,10 +163,13 @@ def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequen
     runs = sorted({data.run for data in chosen if data.kind is KeptKind.REPLACED and data.run})
     notes = []
     if runs:
-        notes.append(f"kept data may be in no backup, and run {some_of(runs)} can no longer be undone")
+        notes.append(
+            "a pre-restore copy may hold data that is in no backup,"
+            f" and run {some_of(runs)} can no longer be undone"
+        )
     listing = [f"{data.name} {data.run} {data in chosen}" for data in listed]
     return Plan(
-        title=f"discard kept data of {cluster}",
+        title=f"discard pre-restore copies of {cluster}",
         steps=tuple(steps),
         gives_up=tuple(gives_up),
         notes=tuple(notes),
@@ -179,8 +182,8 @@ def still_in_use(reasons: Mapping[str, str]) -> Refused:
     """Return the error for the kept data that a discard has skipped. `reasons` are by name."""
     skipped = "; ".join(f"{name} is not discarded: {reason}" for name, reason in reasons.items())
     return Refused(
-        f"kept data may hold new work, so {skipped}",
-        hint="stop what uses it, and save what was written to it; to remove it all the same:"
+        f"a pre-restore copy may contain new writes, so {skipped}",
+        hint="stop what uses it, and save what was written to it; to remove it anyway:"
         f" hasteward discard {shlex.join(reasons)} --force",
         code="discard.in_use",
     )

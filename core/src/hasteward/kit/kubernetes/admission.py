@@ -243,7 +243,7 @@ def _pvc_volumes(pod: Json) -> list[Json]:
 
 
 def _not_admitted_error(namespace: str, body: Json, refusal: HastewardError) -> Refused:
-    hint = "let the policy admit what has the label app.kubernetes.io/managed-by=hasteward"
+    hint = "let the admission policy allow objects with the label app.kubernetes.io/managed-by=hasteward"
     if "quota" in refusal.message:
         hint = f"raise the quota, or free a part of it: kubectl describe resourcequota -n {namespace}"
     return Refused(

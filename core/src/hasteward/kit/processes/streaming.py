@@ -244,8 +244,8 @@ def _require_trailer(
             )
         reason = ending.broken.message if ending.broken else "the server reported success"
         raise Unproven(
-            f"{what} from {where} stopped after {length} bytes without the producer's trailer ({reason})"
-            f"{ending.stderr_suffix()}",
+            f"{what} from {where} stopped after {length} bytes, before the program reported its exit status"
+            f" ({reason}){ending.stderr_suffix()}",
             hint="nothing was kept; run the same command again",
             code="proof.no_trailer",
         ) from ending.broken

@@ -70,7 +70,7 @@ def walk(context: EngineContext, order: HealRequest, deeds: StepHandlers) -> Non
     unknown = sorted(kinds - {*deeds, RELEASE})
     if unknown:
         raise Refused(
-            f"the journal names acts that this version does not know: {', '.join(unknown)}",
+            f"the journal names steps that this version does not know: {', '.join(unknown)}",
             hint="use the version of the engine that began the repair",
             code="journal.unknown_act",
         )
@@ -136,7 +136,7 @@ def _entry_to_release(record: Record, act: Act) -> tuple[int, Entry]:
         if entry.act.id == wanted:
             return index, entry
     raise Refused(
-        f"the journal's act {act.id} releases {wanted!r}, which is not there",
+        f"the journal's step {act.id} releases {wanted!r}, which is not there",
         hint="use the version of hasteward and of its engine that began the repair",
         code="journal.release",
     )
@@ -148,7 +148,7 @@ def _undo(context: EngineContext, request: HealRequest, handlers: StepHandlers) 
     barrier = journal.record.point_of_no_return
     if barrier is not None:
         raise Refused(
-            f"cannot undo any more: a forward-only step has begun ({barrier.act.text})",
+            f"cannot undo any more: an irreversible step has begun ({barrier.act.text})",
             hint="finish it with the same -e, -c and -n: hasteward repair",
             code="undo.forward_only",
         )

@@ -75,7 +75,7 @@ class ServerKind:
             "and compare every file" if manifest.tree else "read it back, and compare that with the backup"
         )
         steps = (
-            Step(f"make room for an empty {server} {where} ({room})", Reversal.REVERSIBLE),
+            Step(f"prepare space for an empty {server} {where} ({room})", Reversal.REVERSIBLE),
             Step(f"restore everything into it, {compare}"),
             Step("remove it with its data, and store the verdict beside the snapshot"),
         )

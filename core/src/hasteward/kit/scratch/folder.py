@@ -147,7 +147,7 @@ def _no_space_error(folder: str, free: int, room: int, beside: HostRef | None) -
     state = f"{folder} has {size(free)} free"
     hint = f"set TMPDIR to a folder with more space{_how_to_set_tmpdir(beside)}"
     if beside is None:
-        return Untried(f"{state}, but the drill needs {size(room)}", hint=hint)
+        return Untried(f"{state}, but the restore test needs {size(room)}", hint=hint)
     return Refused(f"{state}, but the recovery needs {size(room)}", hint=hint, code="recovery.space")
 
 

@@ -99,7 +99,7 @@ class ComparisonRun:
                 return CompareResult(snapshots, self._compare_each(sides, names))
             except HastewardError as error:
                 if self.asked.moment:
-                    error.add_hint(f"to go on without a new recovery: {again.command_line(self.command)}")
+                    error.add_hint(f"to continue without a new recovery: {again.command_line(self.command)}")
                 raise
 
     def _choose(self) -> list[SnapshotEntry]:

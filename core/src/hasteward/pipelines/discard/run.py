@@ -93,6 +93,7 @@ def _skip_used(chosen: tuple[KeptData, ...], reasons: Mapping[str, str]) -> Disc
 def _require_hook(engine: Engine, hook: Literal["kept", "discard"]) -> None:
     if not engine.supports(hook):
         raise InvalidInput(
-            f"engine {engine.info.name} does not manage kept data; the result of a restore says where it is",
+            f"engine {engine.info.name} does not manage pre-restore copies;"
+            " the output of a restore says where its copy is",
             code="engine.unsupported",
         )

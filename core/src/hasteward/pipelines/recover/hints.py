@@ -40,7 +40,7 @@ def suggesting_alternatives(
             moment = target_flags(replace(options, keep=False))
             error.hint = existing_table_hint(history.engine, options.restore, command, moment=moment)
         elif error.is_forcible:
-            error.add_hint(f"to go on anyway: {command} {target_flags(options)} {error.forcing_flag}")
+            error.add_hint(f"to continue anyway: {command} {target_flags(options)} {error.forcing_flag}")
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
         with suppress(HastewardError):  # A failure here must not hide the original error.

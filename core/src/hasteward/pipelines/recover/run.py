@@ -118,7 +118,7 @@ def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _R
     with suggesting_alternatives(history, options, command), planned.start() as server:
         last = server.last_commit
         context.reporter.emit(
-            StepDone("recover", f"the last commit is {last.position}, of {format_moment(last.time)}")
+            StepDone("recover", f"the last commit is {last.position}, at {format_moment(last.time)}")
         )
         snapshot = _save_recovered(history, server, options.selection, expires) if options.saves else ""
         kept = server.keep() if options.keep else None
@@ -257,5 +257,5 @@ def _restore_recovered(history: ClusterHistory, request: RestoreParameters, conf
     except HastewardError as error:
         if not (error.is_forcible or error.is_of_existing_table):  # These errors already name a command.
             command = request.command + (" --force" if request.options.explicit_force else "")
-            error.add_hint(f"to go on without a new recovery: {command} --snapshot {request.snapshot[:8]}")
+            error.add_hint(f"to continue without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise

@@ -72,7 +72,7 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
         run.escrow.require()
     plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
     if any(record.backward for record in journal.records):
-        plan = replace(plan, notes=(*plan.notes, "then the repair is planned anew, and that plan is shown"))
+        plan = replace(plan, notes=(*plan.notes, "then the repair is planned again, and that plan is shown"))
     with run.guarded():
         if not run.context.approve(plan):
             return EarlierRun(agreed=False)

@@ -159,7 +159,7 @@ def execute_treatment(run: RepairRun, treatment: StoredTreatment) -> None:
     total = len(treatment.record.entries)
     if done < total:
         raise RunFailed(
-            f"the engine stopped after {done} of {total} acts without an error", code="heal.short"
+            f"the engine stopped after {done} of {total} steps without an error", code="heal.short"
         )
 
 
@@ -237,7 +237,7 @@ def roll_back(
             # before a new plan, an engine may also keep a fence that protects nothing
             reason = journal.held if replans else held.message
             journal.set(_unfinished_records(journal) or journal.records, held=reason)
-            text = f"{held.message} (undo --force lifts the fence all the same); go on with: {repair}"
+            text = f"{held.message} (undo --force lifts the fence anyway); continue with: {repair}"
             warning = Warned("undo.held", text)
             run.context.reporter.emit(StepDone("undo", held.message) if replans else warning)
             return held

@@ -83,7 +83,7 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
             refusal = GateRefusal(
                 GateRule.DIVERGED,
                 f"the members have diverged{no_primary}: {report.authority_reason}; choose whose data stays;"
-                " that of the others is captured first",
+                " the other members' data is captured first",
                 f"hasteward triage {flags} --deep",
             )
             return _with_choices(report, refusal)
@@ -180,7 +180,7 @@ def _decide_all_members(report: TriageReport, request: RepairRequest) -> RepairD
                     return starter
                 targets.append(starter)
             case Remediation.BOOTSTRAP | Remediation.PROMOTE:
-                skipped.append(f"{member.member} starts the cluster anew only if the majority is lost")
+                skipped.append(f"{member.member} bootstraps the cluster only if the majority is lost")
             case Remediation.RESTART | Remediation.REWIND | Remediation.RESEED:
                 target = _checked_target(report, request, member, member.remediation)
                 if isinstance(target, GateRefusal):
@@ -285,8 +285,8 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Repa
     if skips_capture(request):
         return GateRefusal(
             GateRule.UNCAPTURED,
-            f"nobody can tell what the files of {', '.join(report.illegible)} hold, so nothing is overwritten"
-            " without a capture",
+            f"the position of {', '.join(report.illegible)} is unknown,"
+            " so nothing is overwritten without a capture",
             "omit --no-escrow and --discard-branch",
         )
     if request.promote is not None:

@@ -65,7 +65,7 @@ def undo(
     barrier = journal.point_of_no_return
     if barrier is not None:
         raise Refused(
-            f"cannot undo any more: a forward-only step has begun ({barrier.act.text})",
+            f"cannot undo any more: an irreversible step has begun ({barrier.act.text})",
             hint=f"hasteward repair {cluster.flags}",
             code="undo.forward_only",
         )

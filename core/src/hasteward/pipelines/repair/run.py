@@ -377,7 +377,7 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
             after = _wait_for_recovery(run, after)
         close_journal(run, journal)
     except (HastewardError, KeyboardInterrupt) as error:
-        report_unfinished(run, "all members have been treated, but the journal still exists", error)
+        report_unfinished(run, "all repair steps are done, but the journal still exists", error)
         raise
     return after
 
@@ -423,7 +423,7 @@ def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
     """
     if tuple(treatment.target for treatment in plan.treatments) != targets:
         raise RunFailed(
-            "the engine's plan does not treat the members that passed the gates", code="plan.other"
+            "the engine's plan does not cover the members that passed the safety checks", code="plan.other"
         )
     for treatment in plan.treatments:
         captured = _captured_in_time(treatment)

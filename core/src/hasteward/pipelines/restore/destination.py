@@ -134,9 +134,12 @@ def plan_notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions)
     if options.from_cluster:
         yield f"the data of {options.from_cluster}, {_describe_origin(snapshot)}, goes into {cluster}"
     if snapshot.is_recovered:
-        yield f"this data was recovered; its last commit is of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC"
+        yield f"this data was recovered; its last commit was at {snapshot.time:%Y-%m-%d %H:%M:%S} UTC"
     if options.original_is_gone:
-        yield f"you confirm that the original is gone: this is no copy, and what ran there runs in {cluster}"
+        yield (
+            "you confirm that the original is gone: this is not a copy, so the original's events,"
+            f" jobs and subscriptions run in {cluster}"
+        )
     if flagged := incomplete_databases(snapshot, Selection(options.databases)):
         yield describe_incomplete(snapshot.id, flagged)
     if missing := Selection.of(snapshot.selection).lacks(WHOLE):

@@ -359,7 +359,7 @@ class _RestoreRun:
         original_may_run = not (options.original_is_gone or options.only_adds)
         if original_may_run and self.owner and self.owner.is_foreign(entry.snapshot):
             notes.append(
-                "events and jobs in this backup will run here; if the server that it is of still runs,"
+                "events and jobs in this backup will run here; if the original server still runs,"
                 f" restore a copy with --from-cluster {entry.snapshot.cluster}"
             )
         if entry.forecast is not None and not options.table:
@@ -382,7 +382,7 @@ class _RestoreRun:
         elif error.is_of_existing_table:
             error.hint = existing_table_hint(self.engine, self.request.options, command, snapshot=short_id)
         elif error.is_forcible:
-            purpose = "to go on without it" if error.code == OBJECT_FAILED else "to go on anyway"
+            purpose = "to continue without it" if error.code == OBJECT_FAILED else "to continue anyway"
             error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")
 
     def record_origin(self, chosen: SnapshotEntry) -> None:
@@ -407,7 +407,7 @@ def _gap_note(gap: BackupGap) -> str:
     """Return the plan's note about a gap in the backup, which names the last backup without the gap."""
     text = f"this backup has {'an accepted' if gap.accepted else 'a'} gap: {gap.text}"
     if gap.last_without_time:
-        text += f"; the last one without it is of {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
+        text += f"; the last backup without the gap is from {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
         text += f" (--snapshot {gap.last_without[:8]})"
     return text
 

@@ -324,8 +324,10 @@ def _fall_back_to_undamaged(
     entry = newest_proven((entry for entry in own if not entry.damaged), *wanted)
     if entry is None:
         raise Unproven(
-            f"a check has found snapshot {newest.short_id} to be damaged, and its cluster has no sound one",
-            hint="hasteward get backups   (--snapshot ID takes any of them; a copy may have a sound one)",
+            f"a check has found snapshot {newest.short_id} to be damaged,"
+            " and its cluster has no undamaged snapshot",
+            hint="hasteward get backups   (--snapshot ID takes any of them;"
+            " a copy of the repository may have an undamaged one)",
             code="snapshot.damaged",
         )
     taken = entry.snapshot

@@ -85,7 +85,7 @@ def newest_with_required(
             warn(
                 Warned(
                     "snapshot.unread",
-                    f"{describe_snapshot(history[index].snapshot)} is passed over: {error.message}",
+                    f"{describe_snapshot(history[index].snapshot)} is skipped: {error.message}",
                 )
             )
             return None

@@ -76,7 +76,7 @@ def verify(
         warn(Warned("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor)))
     untried = _newer_unverified(listed, entry) if request.snapshot == LATEST else []
     for newer in untried:
-        text = f"a newer backup of {', '.join(newer.selection) or 'the whole cluster'} is left untried"
+        text = f"a newer backup of {', '.join(newer.selection) or 'the whole cluster'} was not tested"
         warn(Warned("verify.other_series", f"{text}; --snapshot {newer.short_id} tries it"))
     manifest = read_manifest(repository, entry)
     require_format(entry.snapshot, manifest, engine.info.name, layout)

@@ -39,8 +39,8 @@ _UNWRAPPED_EXIT_CODES = frozenset(
     }
 )
 _SCRATCH_HINT = (
-    "provide what the message names: --scratch-setting, --scratch-image and --programs set up the server;"
-    " its space is in TMPDIR, or of --scratch-storage-class"
+    "provide what is missing: --scratch-setting, --scratch-image and --programs configure the scratch"
+    " server; TMPDIR or --scratch-storage-class selects its storage"
 )
 _PROGRESS_BYTES = 4 * 1024 * 1024
 
@@ -131,7 +131,7 @@ class RestoreTestRun:
         if error.exit_code in _UNWRAPPED_EXIT_CODES:
             return error
         untried = Untried(
-            f"snapshot {self.entry.snapshot.short_id} could not be tried, so there is no verdict on it:"
+            f"snapshot {self.entry.snapshot.short_id} could not be tested, so it has no verdict:"
             f" {error.message}",
             hint=error.hint or _SCRATCH_HINT,
         )
@@ -217,7 +217,9 @@ def _record_sections(
             while not left_in_section:
                 section = next(upcoming, None)
                 if section is None:
-                    raise Unproven("the stored file goes on after its last section", code="proof.section")
+                    raise Unproven(
+                        "the stored file has extra data after its last section", code="proof.section"
+                    )
                 inventory.begin(section.kind, section.name)
                 left_in_section = section.length
             piece = rest[:left_in_section]

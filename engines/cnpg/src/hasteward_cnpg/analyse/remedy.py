@@ -214,7 +214,7 @@ def _why_not_automatic(
 def blocked_by(member: MemberEvidence) -> str:
     """Return what blocks the member's pod or PVC and cannot be fixed by a repair; "" if nothing does."""
     if isinstance(member.claim, Known) and member.claim.value in {ClaimState.PENDING, ClaimState.TERMINATING}:
-        return f"its volume claim is {member.claim.value}"
+        return f"its PVC is {member.claim.value}"
     if not isinstance(member.pod, Known):
         return ""
     return f"its pod cannot be scheduled: {member.pod.value.unplaced}" if member.pod.value.unplaced else ""

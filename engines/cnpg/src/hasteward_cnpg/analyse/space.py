@@ -115,8 +115,8 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
     if isinstance(outcome, str):
         return replace(assessed, reason=outcome)
     reason = (
-        "its volume is full, and its next checkpoint frees"
-        f" {rounded_size(outcome.frees)} of WAL that nobody needs"
+        f"its volume is full, and its next checkpoint frees {rounded_size(outcome.frees)} of WAL that is no"
+        " longer needed"
     )
     if outcome.held:
         reason += f"; {outcome.held}"

@@ -144,7 +144,7 @@ def _read_stopped_state(context: EngineContext, place: DataLocation, member: str
     try:
         state = parse_state(answer.stdout.decode("utf-8", "replace"), Algorithm(answer.algorithm))
     except ValueError as error:
-        raise Unproven(f"the files of {member} could not be looked at: {error}") from error
+        raise Unproven(f"the files of {member} could not be inspected: {error}") from error
     if state.running:
         raise Refused(
             f"the server of {member} is running, so its files are not consistent",

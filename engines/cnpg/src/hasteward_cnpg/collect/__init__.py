@@ -135,7 +135,7 @@ def _read_snapshot(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
     """Read the Cluster, its pods, its PVCs and its running servers once."""
     body, facts = _try_read_cluster(context, cluster)
     pods = attempt("the list of pods", lambda: member_pods(context, cluster))
-    volumes = attempt("the list of volume claims", lambda: parse_volumes(data_claims(context, cluster)))
+    volumes = attempt("the list of PVCs", lambda: parse_volumes(data_claims(context, cluster)))
     declared_names = facts.value.instance_names if isinstance(facts, Known) else ()
     member_names = _member_names(declared_names, pods, volumes)
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
@@ -295,7 +295,7 @@ def _pvc_state(name: str, volumes: Known[Volumes] | Unread) -> Reading[ClaimStat
         return volumes
     if name in volumes.value.claims:
         return Known(volumes.value.claims[name], volumes.source)
-    return Absent(f"{volumes.source} has no claim of {name}")
+    return Absent(f"{volumes.source} has no PVC of {name}")
 
 
 def _query_servers(

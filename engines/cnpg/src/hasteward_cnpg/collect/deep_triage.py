@@ -123,7 +123,7 @@ class MemberFileReader:
             case Absent(proof):
                 return Absent(proof)
             case Known(state) if state is not ClaimState.BOUND:
-                return Unread(f"the volume claim of {member.name} is {state.value}")
+                return Unread(f"the PVC of {member.name} is {state.value}")
             case Unread(why):
                 return Unread(why)
             case Known():
@@ -270,7 +270,7 @@ class MemberFileReader:
             volumes = parse_volumes(data_claims(self.context, self.cluster))
             return _PvcIdentity(uid=volumes.identities.get(name), is_seeding=name in volumes.seeding)
 
-        return attempt(f"the volume claim of {name}", read)
+        return attempt(f"the PVC of {name}", read)
 
     def _helper_spec(self, member: str) -> Helper:
         """Return the specification of a helper pod that mounts the member's volumes."""

@@ -237,7 +237,7 @@ def _pvc_findings(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagn
     yield Diagnosis(
         f"cnpg-claim-{member.claim.value}",
         Severity.WARNING,
-        f"the volume claim of {member.name} {_PVC_PROBLEMS[member.claim.value]}",
+        f"the PVC of {member.name} {_PVC_PROBLEMS[member.claim.value]}",
         (f"persistentvolumeclaim {member.name}: {member.claim.value}",),
         f"kubectl describe pvc {member.name} -n {cluster.namespace}",
         member.name,

@@ -268,5 +268,5 @@ def _owner_and_remedy(
         advice = "that is connected, but does not confirm what it has received"
     else:
         sql = f"SELECT pg_drop_replication_slot({literal(slot.name)})"
-        advice = "start that, or drop the slot; then it has to be set up anew"
+        advice = "start the slot's consumer, or drop the slot and set the consumer up again"
     return (f"{state}: it belongs to {owner}", advice), commands.psql(cluster, retained.member.name, sql)

@@ -355,7 +355,7 @@ class FailedJoin:
 BY_HELPER = "--deep reads its files through a helper pod"
 #: reason for unread files that only a stop makes readable
 IN_USE = "a server uses them but does not answer"
-_NO_CLAIM: Reading[ClaimState] = Unread("the volume claim was not read")
+_NO_CLAIM: Reading[ClaimState] = Unread("the PVC was not read")
 _NO_FILES: Reading[FileFacts] = Unread("the files were not read")
 _NO_WAL: Reading[WalFacts] = Unread("the WAL was not read, because the volume is not full")
 

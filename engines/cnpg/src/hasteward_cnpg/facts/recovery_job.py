@@ -168,7 +168,7 @@ def _target_not_reached(why: str, log: str) -> Refused:
     last_segment_note = f"; the last WAL file that could be read is {segments[-1]}" if segments else ""
     before = f"before {last_commit}, or " if last_commit else ""
     return Refused(
-        f"the archive does not lead to that moment: {why}{last_segment_note}",
+        f"the WAL archive does not reach that point in time: {why}{last_segment_note}",
         hint=f"restore --at needs a time {before}after a later base backup; take one if there is none",
         code="recovery.not_reached",
     )

@@ -76,7 +76,7 @@ def warn_of_gap(context: EngineContext, cluster: ClusterRef, ordinal: int, snaps
     export_options = f"-i {ordinal} --raw --snapshot {snapshot[:8]} -o wal.tar"
     text = (
         f"the WAL archive gets a gap. Make a base backup: hasteward backup {cluster.flags} --method native."
-        f" The missing WAL can be had with: hasteward export {cluster.flags} {export_options}"
+        f" Export the missing WAL with: hasteward export {cluster.flags} {export_options}"
     )
     context.reporter.emit(Warned("heal.archive_gap", text))
 

@@ -111,7 +111,7 @@ class _PromotionPlanner(BasePlanner):
         name = member.name
         inputs = self._inputs.members.get(name)
         if isinstance(member.claim, Unread):
-            raise self._refuse("no_claim", f"the claim of {name} could not be read ({member.claim.reason})")
+            raise self._refuse("no_claim", f"the PVC of {name} could not be read ({member.claim.reason})")
         bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
         if member.seeding:
             raise self._refuse("no_claim", f"{name} has no data yet, so the members cannot be compared")

@@ -116,7 +116,7 @@ def _remove(context: EngineContext, namespace: str, name: str) -> None:
     while claims := api.list(PERSISTENT_VOLUME_CLAIMS, namespace, labels=all_pods_selector(name)):
         if context.clock.monotonic() > deadline:
             raise RunFailed(
-                f"claim {name_of(claims[0])} of the deleted Cluster still exists",
+                f"PVC {name_of(claims[0])} of the deleted Cluster still exists",
                 hint=f"kubectl describe pvc {name_of(claims[0])} -n {namespace}",
                 code="recovery.left",
             )

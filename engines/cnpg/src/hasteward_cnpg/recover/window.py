@@ -121,7 +121,7 @@ def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
     earliest = backups[0].earliest
     begins = f"{archive} begins at {in_utc(earliest)}"
     if not live:
-        raise RunFailed(f"{begins}, but no primary tells where it ends", code="recovery.window")
+        raise RunFailed(f"{begins}, but its end is unknown without a primary", code="recovery.window")
     if live.failing:
         end = f", and has nothing after {in_utc(live.archived)}" if live.archived else ""
         raise Refused(

@@ -171,7 +171,7 @@ def _inventory_questions(evidence: Evidence) -> list[OpenQuestion]:
         case Known():
             return []
         case Absent(why) | Unread(why):
-            return [OpenQuestion(Uncertainty.INVENTORY, f"the pods and claims could not be listed ({why})")]
+            return [OpenQuestion(Uncertainty.INVENTORY, f"the pods and PVCs could not be listed ({why})")]
 
 
 def _judge_split(

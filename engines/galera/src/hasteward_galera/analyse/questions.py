@@ -116,7 +116,7 @@ def unread_data_question(member: MemberEvidence, reading: Reading[MemberContents
     read_was_tried = BY_HELPER not in reason and BY_STOP not in reason
     pvc_is_unused = isinstance(member.claim, Known) and not member.claim.value.users
     if is_stopped and read_was_tried and pvc_is_unused and not isinstance(member.files, Known):
-        text += f"; if its data is lost for good, delete claim {claim_of(member.name)} to go on without it"
+        text += f"; if its data is lost for good, delete PVC {claim_of(member.name)} to continue without it"
     return OpenQuestion(Uncertainty.UNREAD, text, member.name)
 
 

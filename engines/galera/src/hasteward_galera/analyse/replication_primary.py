@@ -61,7 +61,7 @@ def primary_doubt(evidence: ReplicationEvidence) -> str:
         return why
     member = next((candidate for candidate in evidence.members if candidate.name == name), None)
     if member is None:
-        return f"the operator names {name} as the primary, which is no member"
+        return f"the operator names {name} as the primary, which is not a member"
     if not isinstance(member.server, Known):
         return f"the primary {name} does not answer: {why_not(member.server)}"
     if member.channel:
@@ -78,7 +78,7 @@ def confirm_primary(cluster: ClusterRef, evidence: ReplicationEvidence) -> None:
         raise no_primary(cluster, why)
     for other in evidence.members:
         if isinstance(other.server, Known) and not other.channel and has_more(other.server.value, primary):
-            why = f"{other.name} is no replica either, and has transactions that the primary {name} lacks"
+            why = f"{other.name} is not a replica either, and has transactions that the primary {name} lacks"
             raise no_primary(cluster, why)
 
 

@@ -112,7 +112,7 @@ class _Inventory:
             return self.pods
         if not isinstance(self.claims, Known):
             return self.claims
-        return Known(len(self.pods.value), "the lists of pods and claims")
+        return Known(len(self.pods.value), "the lists of pods and PVCs")
 
 
 def collect(
@@ -221,7 +221,9 @@ def _collect_once(
 
 def _is_exec_forbidden(context: EngineContext, cluster: ClusterRef) -> bool:
     """Return whether exec into pods is known to be forbidden; False if the check itself fails."""
-    allowed = attempt("our rights", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec"))
+    allowed = attempt(
+        "our privileges", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec")
+    )
     return isinstance(allowed, Known) and not allowed.value
 
 
@@ -357,7 +359,7 @@ def _pvc_facts(inventory: _Inventory, name: str) -> Reading[ClaimFacts]:
         return Unread(f"it is unknown which pods use the volume of {name} ({why_not(inventory.pods)})")
     pvc_name = claim_of(name)
     if pvc_name not in inventory.claims.value:
-        return Absent(f"there is no volume claim {pvc_name}")
+        return Absent(f"there is no PVC {pvc_name}")
     pvc = inventory.claims.value[pvc_name]
     pods = inventory.pods.value.values()
     return attempt(f"claim {pvc_name}", lambda: parse_claim(pvc, name, pods))

@@ -127,7 +127,7 @@ def _why_unreadable(
     if isinstance(pod, Known) and pod.value.terminating:
         return f"its pod is being deleted, and its server may still run; {BY_STOP}"
     if claim.phase != "Bound":
-        return f"its volume claim is {claim.phase}"
+        return f"its PVC is {claim.phase}"
     if context.depth < Depth.DEEP:
         return BY_HELPER
     if not facts.image:

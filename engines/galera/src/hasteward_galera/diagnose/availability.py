@@ -55,7 +55,7 @@ def _about_unready_pods(cluster: ClusterRef, evidence: Evidence, analysis: Analy
     )
     if any_is_ready or not analysis.well or work_of(evidence) is not None or evidence.cluster.latched:
         return []
-    summary = "all servers are Synced, but no pod is ready: the Services lead clients nowhere"
+    summary = "all servers are Synced, but no pod is ready: the Services have no endpoints"
     secret_name, _ = evidence.cluster.secret
     if secret_name:
         probe_login = f"the probes log in as root@'%' with the password in Secret {secret_name}"

@@ -187,7 +187,7 @@ def _about_gtids(
         f"{name} has transactions that the primary {evidence.cluster.primary} lacks",
         (
             f"the last is {last}",
-            "when the operator points it to a primary, the rows stay and this trace may go",
+            "when the operator points it to a primary, the rows stay, but GTIDs may no longer reveal them",
         ),
         remedy,
         name,

@@ -92,15 +92,15 @@ def space_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, me
     if isinstance(member.volume, Known) and 0 < 2 * size_of(claim.capacity) < member.volume.value.size:
         return f"it shares its file system with others, so free some space there: {describe}"
     if claim.resizing:
-        return f"the claim is being enlarged to {claim.requested}: {describe}"
+        return f"the PVC is being enlarged to {claim.requested}: {describe}"
     enlarge = _enlarge_command(cluster, evidence, member.name, claim)
     replace = _replacement_advice(cluster, evidence, analysis, member)
     # some classes accept a larger request, and nothing ever carries it out
     if claim.grows is False or 0 < size_of(claim.capacity) < size_of(claim.requested):
-        return f"its claim cannot grow, so {replace}"
+        return f"its PVC cannot grow, so {replace}"
     if claim.grows:
         return enlarge
-    return f"either enlarge its claim: {enlarge}\nor, if its storage class does not allow that, {replace}"
+    return f"either enlarge its PVC: {enlarge}\nor, if its storage class does not allow that, {replace}"
 
 
 def _enlarge_command(cluster: ClusterRef, evidence: Evidence, member: str, claim: ClaimFacts) -> str:
@@ -139,11 +139,11 @@ def _replacement_advice(
     serving = _serving_peers(evidence, member)
     if not serving or facts.latched or facts.suspended:
         describe = f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}"
-        return f"delete what lies beside the data, such as core dumps and old binary logs: {describe}"
+        return f"delete other files on the volume, such as core dumps and old binary logs: {describe}"
     new_size = evidence.stateful_set.value.storage if isinstance(evidence.stateful_set, Known) else ""
     if not isinstance(member.claim, Known) or size_of(new_size) <= size_of(member.claim.value.capacity):
         change = f'{{"spec":{{"storage":{{"size":"{_larger_size(evidence)}","resizeInUseVolumes":false}}}}}}'
-        return f"let new claims be larger, and triage again: {patch_command(cluster, change)}"
+        return f"raise the size of new PVCs, and triage again: {patch_command(cluster, change)}"
     next_in_turn = next(
         other for other in _replacement_order(evidence) if other is member or is_low_on_space(other)
     )
@@ -171,7 +171,7 @@ def _pvc_deletion_advice(
             claims += " " + config_claim_of(name, shared=False)
         where = f"-n {cluster.namespace}"
         command = f"kubectl delete pvc {claims} {where} --wait=false && kubectl delete pod {name} {where}"
-        return f"replace it by one of {new_size}, for the others have all its data: {command}"
+        return f"replace it by one of {new_size}, because the other members have all its data: {command}"
     if assessment is None or not isinstance(member.files, Known):
         return f"find out whether it has data of its own: {deep_triage_command(cluster)}"
     return f"first {overwrite_advice(cluster, assessment)}"

@@ -151,7 +151,7 @@ def _membership_change(before: ServerFacts, after: ServerFacts) -> str:
         return f"it is {'Primary' if after.primary else 'non-Primary'} now"
     if after.uuid != before.uuid or after.seqno < before.seqno:
         return f"{before.uuid[:8]}:{before.seqno} before, {after.uuid[:8]}:{after.seqno} after"
-    return "its server has joined anew" if after.node != before.node else ""
+    return "its server has rejoined" if after.node != before.node else ""
 
 
 def _left_component_error(cluster: ClusterRef, member: str, how: str) -> SourceLost:

@@ -358,7 +358,7 @@ class AwaitBootstrap(ClusterStep):
         if record.run == context.run.id:
             logs = f"kubectl logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200"
             raise RunFailed(text, hint=logs, code="heal.not_leading")
-        context.reporter.emit(Warned("heal.not_leading", f"{text}; this start is given up"))
+        context.reporter.emit(Warned("heal.not_leading", f"{text}; this bootstrap is abandoned"))
 
 
 def _advise_on_primary_service(context: EngineContext, cluster: ClusterRef, record: Record) -> None:
@@ -424,7 +424,7 @@ class RemoveBootstrapFiles(ClusterStep):
                     what=f"1-bootstrap.cnf is still on {member.name}",
                 )
                 if why:
-                    text = f"files of the start were not removed from {member.name}: {why}"
+                    text = f"bootstrap files were not removed from {member.name}: {why}"
                     context.reporter.emit(Warned("heal.not_tidied", text))
 
 
@@ -457,7 +457,7 @@ class TidyAll(OfflineStep):
                 with self.open(context, member.name, write=True, beside=member.name) as (pod, data, config):
                     run_script(context, pod, settle_argv(data, config, record.run), what="removing files")
             except HastewardError as error:
-                text = f"files of the start were not removed from {member.name}: {error.message}"
+                text = f"bootstrap files were not removed from {member.name}: {error.message}"
                 context.reporter.emit(Warned("heal.not_tidied", text))
 
 

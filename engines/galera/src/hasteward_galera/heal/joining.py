@@ -108,7 +108,7 @@ class _JoinWatcher:
         self._restart_after_failed_transfer(evidence)
         why = why_not_joined(evidence, self.member, others_of(self.record))
         if why and _ran_out_of_space(evidence, self.member):
-            way = f"the way to a larger one: hasteward triage {self.client.cluster.flags}"
+            way = f"for how to enlarge the volume: hasteward triage {self.client.cluster.flags}"
             text = f"{self.member} cannot join: its volume is full; {way}"
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""

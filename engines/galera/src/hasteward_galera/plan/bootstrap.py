@@ -67,7 +67,7 @@ def plan_bootstrap(
     member = evidence.member(target.member)
     if member is not None and is_full(member):
         raise Refused(
-            f"the volume of {target.member} is full, so its server cannot start; make room first",
+            f"the volume of {target.member} is full, so its server cannot start; free some space first",
             hint=space_advice(cluster, evidence, analysis, member),
             code="plan.full",
         )
@@ -94,7 +94,7 @@ def _check_may_stop_serving(
     )
     if not needs_bootstrap or target.remediation is not Remediation.PROMOTE:
         raise Refused(
-            f"the cluster serves, so it is not stopped to be started from {target.member}",
+            f"the cluster is serving clients, so it is not stopped for a bootstrap from {target.member}",
             hint=repair_command(cluster),
             code="plan.serving",
         )

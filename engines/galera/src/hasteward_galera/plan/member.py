@@ -64,7 +64,8 @@ def plan_member_repair(
     standing = analysis.verdict.standings[target.member]
     if analysis.authority is Authority.DIVERGED and standing is Standing.IN and target.remediation.overwrites:
         raise Refused(
-            f"{target.member} is on the side that the others would join, so overwriting it ends no split",
+            f"{target.member} is on the side that the others would join,"
+            " so overwriting it would not end the split-brain",
             hint=f"hasteward repair {cluster.flags}",
             code="plan.kept_side",
         )
@@ -346,7 +347,7 @@ class _MemberPlan:
                 pass
             case Absent() | Unread():
                 raise Refused(
-                    f"claim {claim_of(name)} could not be read",
+                    f"PVC {claim_of(name)} could not be read",
                     hint=f"kubectl get pvc -n {self.cluster.namespace}",
                     code="plan.no_claim",
                 )

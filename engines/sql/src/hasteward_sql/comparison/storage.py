@@ -72,7 +72,7 @@ class Storage:
             capacity = min(capacity, self._limit)
         if (pages - free_pages) * _PAGE + size > capacity:
             room = rounded_size(max(capacity, 0))
-            raise NoSpace(f"too little temporary space: {self._folder} has room for {room}")
+            raise NoSpace(f"too little temporary space: {self._folder} has space for {room}")
 
     def write(self, statement: str, records: Iterable[Record]) -> int:
         """Execute `statement` for each record, and return the number of rows written. Raises NoSpace."""

@@ -41,14 +41,14 @@ def find_place(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSe
         if wanted.container or wanted.pod:
             raise InvalidInput(
                 f"--{'container' if wanted.container else 'pod'} applies to pods only;"
-                " --via gives the place itself",
+                " --via already says where commands run",
                 hint="--via 'docker exec -i NAME'",
                 code="option.invalid",
             )
         return context.via
     if wanted.db_host and not wanted.pod:
         raise InvalidInput(
-            "--db-host needs a place with the client programs",
+            "--db-host needs a host or pod with the client programs",
             hint="--via '' for this machine, or --pod NAME",
             code="option.invalid",
         )

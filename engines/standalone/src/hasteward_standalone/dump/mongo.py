@@ -60,7 +60,7 @@ from hasteward_standalone.collect.mongo.selection import Selector, matches
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
 _DENIED = re.compile(r"Unauthorized|not authorized|not allowed")
-_NO_MOMENT = "writes during the dump are in it only in part"
+_NO_MOMENT = "the backup may have only some of the writes made during the dump"
 
 
 def dump(
@@ -78,7 +78,7 @@ def dump(
     require_no_foreign_restore(state.foreign_swaps, databases)
     if not databases:
         raise Refused(
-            f"the server in {client} has no collection of a user: a backup of it would hide a data loss",
+            f"the server in {client} has no user collection: a backup of it would hide a data loss",
             hint="check whether it is the right server, and whether its volume is mounted",
             code="dump.empty",
         )
@@ -192,10 +192,12 @@ def _restore_fingerprint(state: ServerState) -> tuple[int, set[CollectionName]]:
 def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
     """List the collections, with the oplog if it is available. Also return the plan's note on consistency."""
     try:
-        return client.listing(context, "--oplog"), "with the oplog: all databases are of one moment"
+        return client.listing(
+            context, "--oplog"
+        ), "with the oplog: all databases are consistent with each other"
     except RunFailed as error:
         if _NO_REPLICA_SET.search(error.message):
-            return client.listing(context), f"the server is no member of a replica set: {_NO_MOMENT}"
+            return client.listing(context), f"the server is not a member of a replica set: {_NO_MOMENT}"
         if not _NO_RIGHT.search(error.message):
             raise
     user = client.user or "this login"

@@ -68,7 +68,7 @@ def with_bootstrap(assessment: Assessment, survivor: Survivor | None) -> Assessm
     return replace(
         assessment,
         remediation=Remediation.BOOTSTRAP,
-        reason=f"its log ends at {log_end}; no remaining member has a later entry",
+        reason=f"its Raft log ends at {log_end}; no remaining member has a later entry",
         branch=Branch(f"its data and its log, up to {log_end}", None),
     )
 

@@ -162,9 +162,7 @@ def _data_on_volume(member: MemberEvidence) -> Absent | Unread:
             return Absent(f"{member.name} does not run, and {proof}")
         case Known(volume):
             state = f"{member.name} does not run, but its data still exists (volume {volume})"
-            advice = (
-                "it may have the latest data: start it again; it counts as lost only without its volume claim"
-            )
+            advice = "it may have the latest data: start it again; it counts as lost only without its PVC"
             return Unread(f"{state}; {advice}")
         case Unread(reason):
             return Unread(

@@ -47,7 +47,7 @@ def with_files(context: EngineContext, cluster: ClusterRef, evidence: Evidence) 
                 members.append(replace(member, log=attempt(f"the files of {member.name}", read)))
             case Known() | Absent():
                 if claims is None:
-                    claims = attempt("the list of volume claims", partial(_list_pvcs, context, cluster))
+                    claims = attempt("the list of PVCs", partial(_list_pvcs, context, cluster))
                 members.append(replace(member, claim=_bound_volume(evidence, member.name, claims)))
             case Unread(why):
                 members.append(replace(member, claim=Unread(why)))
@@ -61,14 +61,14 @@ def _list_pvcs(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
 def _bound_volume(evidence: Evidence, member: str, claims: Reading[dict[str, Json]]) -> Reading[str]:
     """Return the volume that a member's PVC is bound to; Absent if there is no PVC, or it was never bound."""
     if not evidence.stateful_set.claim:
-        return Unread("its StatefulSet has no volume claim template for its data")
+        return Unread("its StatefulSet has no volumeClaimTemplate for its data")
     name = f"{evidence.stateful_set.claim}-{member}"
     match claims:
         case Known(rows, source) if name in rows:
             volume = str((rows[name].get("spec") or {}).get("volumeName") or "")
-            return Known(volume, source) if volume else Absent(f"claim {name} was never bound to a volume")
+            return Known(volume, source) if volume else Absent(f"PVC {name} was never bound to a volume")
         case Known():
-            return Absent(f"there is no claim {name}")
+            return Absent(f"there is no PVC {name}")
         case Absent(why) | Unread(why):
             return Unread(why)
 

@@ -230,7 +230,7 @@ class _Wipe(ClusterStep):
         while uid and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == uid:
             if context.clock.monotonic() > deadline:
                 raise RunFailed(
-                    f"claim {claim} is still being deleted",
+                    f"PVC {claim} is still being deleted",
                     hint=f"kubectl describe pvc {claim} -n {self.cluster.namespace}",
                     code="heal.claim",
                 )

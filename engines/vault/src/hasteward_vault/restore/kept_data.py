@@ -38,7 +38,7 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
     for member in evidence.members:
         if not isinstance(member.volume, Known):
             raise RunFailed(
-                f"the volume of {member.name} cannot be read, so it is not known what is kept there",
+                f"the volume of {member.name} cannot be read, so its pre-restore copies cannot be listed",
                 hint=f"hasteward triage {cluster.flags}",
                 code="vault.ask",
             )

@@ -105,5 +105,5 @@ class Program:
         unusual = [line for line in self.log if line and "\tinfo\t" not in line]
         causes = fatal or unusual
         if not causes:
-            return "it has not said why"
+            return "it printed no error message"
         return causes[0].rpartition("\t")[2]

@@ -51,13 +51,13 @@ def test_a_name_is_valid_and_not_taken(wanted: str, taken: list[str], name: str)
     ("words", "cause"),
     [
         ([], "no installed engine finds anything"),
-        (["--directory", "absent"], "absent is no directory"),
-        (["--directory", "/"], "/ is no directory below /"),
+        (["--directory", "absent"], "absent is not a directory"),
+        (["--directory", "/"], "/ is not a directory below /"),
         (["--directory", "."], "contains the repository"),
         (["--mail-to", "a@example.org,b@example.org"], "needs one address"),
         (["--mail-server", "smtp.example.org"], "needs one address"),
         (["--mail-to", "a@example.org", "--mail-server", "me:canary@smtp"], "a host and a port"),
-        (["--backups-path", "kubernetes:near"], "is no path or URL"),
+        (["--backups-path", "kubernetes:near"], "is neither a path nor a restic URL"),
         (["--restic-password", "canary "], "space at its ends"),
     ],
 )

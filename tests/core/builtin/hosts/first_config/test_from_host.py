@@ -253,7 +253,7 @@ def test_hooks_are_shown_and_need_consent(tmp_path: Path) -> None:
     assert "canary" not in said + planned
     assert not (new.etc / "hasteward").exists()
     said = new.hasteward(*TAKE_OVER, "--confirm", json.loads(planned)["data"]["plan"]["token"], status=5)
-    assert "put # before pre_hook" in said
+    assert "pre_hook blocks restores too: comment it out" in said
     file = tomllib.loads((new.etc / "hasteward/config.toml").read_text())
     assert file["notify"] == ["json://127.0.0.1:9/canary"]
     assert file["clusters"]["wiki"]["before_backup"] == "touch hooked"

@@ -277,7 +277,7 @@ def test_a_mail_that_was_not_delivered_goes_with_the_next_run(machine: Machine, 
     mailbox.refusing = False
     machine("run", "other")
 
-    assert "warning: notify: run_finished: no message was sent by mailto://" in first.err
+    assert "warning: notify: run_finished: no notification was sent by mailto://" in first.err
     assert ["the key broke" in text for _, text in mailbox.received] == [True]
 
 
@@ -301,7 +301,7 @@ def test_a_mail_error_names_server_and_cause_but_no_password(machine: Machine) -
         machine.configured(f'notify = ["mailto://ada:canary@{server}?from=ada@example.org"]')
         error = machine("notify", "test").err
 
-    assert f"no message was sent by mailto://{server}: " in error
+    assert f"no notification was sent by mailto://{server}: " in error
     assert ("Connection refused" in error, "canary" in error) == (True, False)
 
 
@@ -359,7 +359,7 @@ def test_notify_test_sends_to_every_url_and_says_why_one_fails(
 
     assert done.code == 1
     assert [one["To"] for one in mailbox.messages] == ["ada@example.org", "grace@example.org"]
-    assert "URL 1 of notify: no message was sent by json://" in done.err
+    assert "URL 1 of notify: no notification was sent by json://" in done.err
     assert "403" in done.err
     assert "URL 3 of notify: apprise does not understand the nowhere:// URL" in done.err
     assert "canarytoken" not in done.err

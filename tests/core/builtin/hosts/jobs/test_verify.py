@@ -48,7 +48,7 @@ def test_an_older_whole_backup_is_tried_only_by_hand_and_that_is_said(office: Of
 
     assert (data["snapshot"], data["verdict"], data["others"]) == (nightly, "verified", [])
     assert by_hand["data"]["snapshot"] != nightly
-    assert f"is left untried; --snapshot {nightly[:8]} tries it" in by_hand["warnings"][-1]["message"]
+    assert f"was not tested; --snapshot {nightly[:8]} tries it" in by_hand["warnings"][-1]["message"]
 
 
 def test_a_series_that_fails_neither_stops_nor_hides_the_other(office: Office) -> None:
@@ -62,7 +62,7 @@ def test_a_series_that_fails_neither_stops_nor_hides_the_other(office: Office) -
     answer = drill(office)
 
     assert not answer["success"]
-    assert f"another series ({office.folder}/b): snapshot " in answer["errors"][0]["message"]
+    assert f"another retention group ({office.folder}/b): snapshot " in answer["errors"][0]["message"]
     assert verdicts(office) == [None, "verified"]
 
 

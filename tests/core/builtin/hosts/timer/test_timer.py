@@ -113,7 +113,7 @@ def test_root_gets_no_timer_for_a_file_that_others_can_change(machine: Machine) 
 
     said = machine.hasteward("timer", "install", "--scheduler", "cron", status=21)
 
-    assert "another user than root can change" in said
+    assert "a user other than root can change" in said
     assert not (machine.etc / "cron.d").exists()
 
 
@@ -159,12 +159,12 @@ def test_install_and_status_say_what_the_timer_lacks(machine: Machine) -> None:
 
     said = machine.hasteward(*install, "cron", status=20, PGPASSWORD="canary", HTTPS_PROXY="canary")
     assert "will not have HTTPS_PROXY, PGPASSWORD, TMPDIR" in said
-    assert "with ping_url in the configuration file" in said
+    assert "set ping_url in the configuration file" in said
     assert "canary" not in said + cron.read_text()
 
     cron.write_text(re.sub(r"; /bin/sh .*\? ", "", cron.read_text().replace(sys.executable, "/old/python")))
     said = machine.hasteward("timer", "status", status=20)
-    assert "tells nobody if it dies; install it again" in said
+    assert "no notification if hasteward crashes; install it again" in said
     assert "/old/python is gone" in said
 
     machine.hasteward("timer", "remove")

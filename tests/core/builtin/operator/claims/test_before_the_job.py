@@ -73,7 +73,7 @@ def test_a_field_of_a_newer_release_is_dropped_from_a_result_and_refused_in_a_re
 
 @pytest.mark.parametrize("name", ["subprocess:Popen", "os:system", "this:s"])
 def test_an_answer_makes_nothing_but_values(name: str) -> None:
-    with pytest.raises(DependencyError, match="do not understand each other"):
+    with pytest.raises(DependencyError, match="is incompatible with"):
         decoded(json.dumps([name, {"args": "false"}]).encode())
 
 
@@ -125,7 +125,7 @@ def test_mount_is_refused_and_names_export(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("namespaces", "text"), [((), "no namespace has both"), (("a", "b"), "a and b each have a claim near")]
+    ("namespaces", "text"), [((), "no namespace has both"), (("a", "b"), "a and b each have a PVC near")]
 )
 def test_exactly_one_operator_must_have_the_claim(namespaces: tuple[str, ...], text: str) -> None:
     api = Api(*namespaces)

@@ -415,7 +415,7 @@ def test_a_moment_is_planned_confirmed_named_and_undone(site: Site, spec: Json) 
     assert (done["phase"], done["snapshot"], site.servers.live) == ("Succeeded", stored.id[:16], LOGGED)
     assert (done["lastCommit"], done["lastCommitPosition"]) == ("2026-03-01T12:05:00Z", "commit 1")
     assert done["expires"] == done["startTime"].replace("03-01", "03-08")
-    assert done["message"].endswith("was restored: box; its last commit is of 2026-03-01T12:05:00Z")
+    assert done["message"].endswith("was restored: box; its last commit was at 2026-03-01T12:05:00Z")
     site.done(RESTORES, "undo", undo=done["run"])
     assert (site.confirm("undo")["phase"], site.servers.live) == ("Succeeded", BAD)
 
@@ -511,7 +511,7 @@ def test_the_job_of_a_native_verify_recovers_without_a_repository(site: Site) ->
     site.toy.toy.log = {}
     site.wait(5)
 
-    assert "its last commit is of 2026-03-01T12:06:00Z" in site.events("NativeVerifySucceeded")[0]
+    assert "its last commit was at 2026-03-01T12:06:00Z" in site.events("NativeVerifySucceeded")[0]
     assert [(row.about, row.code) for row in site.status().reasons] == [("native-verify", "recovery.window")]
 
 

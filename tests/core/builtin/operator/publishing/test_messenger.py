@@ -61,7 +61,7 @@ def test_a_deleted_policy_is_told_once_the_mail_server_answers_and_an_excluded_c
     operator.annotate(exclude="true")
     operator.wait(3)
 
-    assert operator.unsent[0].startswith("no message was sent by mailto://")
+    assert operator.unsent[0].startswith("no notification was sent by mailto://")
     assert [subject for subject, _ in mailbox.received] == [
         "db/box: policy is not carried out - hasteward operator"
     ]

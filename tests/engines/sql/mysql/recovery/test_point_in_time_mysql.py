@@ -281,7 +281,7 @@ def test_a_file_that_is_cut_between_transactions_is_refused(site: LoggedSite) ->
     site.sql("INSERT INTO a.t VALUES (2, ''); FLUSH BINARY LOGS")
     with (site.server.folder / "data" / file).open("r+b") as log:
         log.truncate(int(offset))
-    assert f"{file} is cut" in site.refusal()
+    assert f"{file} is truncated" in site.refusal()
 
 
 @pytest.mark.long

@@ -32,8 +32,8 @@ def test_a_cut_damaged_or_missing_log_is_refused(site: LoggedSite) -> None:
     log = site.server.folder / "data" / "log.000002"
     whole = log.read_bytes()
     for content, cause in (
-        (whole[: starts["Gtid"]], "a file before log.000003 is missing or cut"),
-        (whole[: starts["Xid"]], "log.000002 is cut inside transaction"),
+        (whole[: starts["Gtid"]], "a file before log.000003 is missing or truncated"),
+        (whole[: starts["Xid"]], "log.000002 is truncated inside transaction"),
         (whole[: starts["Xid"] - 9], "the server cannot read log.000002"),
         (whole.replace(b"canary", b"canard"), "log.000002 is damaged"),
     ):

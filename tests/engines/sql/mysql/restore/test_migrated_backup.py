@@ -35,7 +35,7 @@ def test_what_was_dumped_comes_back_and_the_plan_names_the_difference(run: Any, 
     notes = run("restore", "--dry-run")["plan"]["notes"]
     run("restore", "--yes")
 
-    said = " changed during the backup, and comes as it was dumped"
+    said = " changed during the backup, and is restored as it was dumped"
     assert [note.replace(said, "") for note in notes if said in note] == [
         "fewer (1 table, 1 routine); in the catalog, but not in the dump: gone",
         "late (1 table, 1 routine); triggers whose tables the dump lacks: m",

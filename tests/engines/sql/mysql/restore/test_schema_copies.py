@@ -307,7 +307,7 @@ def test_a_selection_is_warned_of_verified_and_restored(server: Any, steward: An
     )
     with pytest.raises(InvalidInput, match="has no schema near"):
         saved(steward, databases=("near",))
-    with pytest.raises(InvalidInput, match="is no pattern"):
+    with pytest.raises(InvalidInput, match="is not a valid pattern"):
         saved(steward, exclude_table_data=("l[og",))
     saved(steward, exclude_databases=("far", "'; x"), exclude_table_data=("s.par*", "l?g", "$(x)"))
     assert warned(steward, "dump.unmatched") + warned(steward, "dump.foreign_key") == [

@@ -151,7 +151,7 @@ def test_an_empty_database_is_filled_in_place_and_no_other(rented: Postgres, kee
 
     assert keeper.restore(keep_old=False).outcome.in_place
 
-    with pytest.raises(Refused, match="has kept nothing"):
+    with pytest.raises(Refused, match="has no pre-restore copy"):
         keeper.undo(keeper.last)
     assert rented.content("shop") == before
 

@@ -189,7 +189,7 @@ def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(ap
 
     assert result.result is VerdictResult.DIFFERS
     assert result.differences[0].startswith("constraint u_id_fkey on public.u in database app cannot be")
-    assert caught.value.hint.startswith("to go on without it: ")
+    assert caught.value.hint.startswith("to continue without it: ")
 
 
 @pytest.mark.servers

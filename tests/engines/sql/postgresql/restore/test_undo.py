@@ -96,7 +96,7 @@ def test_what_was_dropped_cannot_be_put_back(spoilt: Postgres, keeper: Any) -> N
     run = keeper.last
     with pytest.raises(Refused, match=f"run {run} cannot be undone"):
         keeper.undo()
-    with pytest.raises(Refused, match=f"run {run} has kept nothing in the server") as caught:
+    with pytest.raises(Refused, match=f"run {run} has no pre-restore copy in the server") as caught:
         keeper.undo(run)
     assert caught.value.code == "undo.nothing_kept"
 

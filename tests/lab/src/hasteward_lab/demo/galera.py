@@ -23,32 +23,28 @@ def tell(stage: Stage, name: str) -> None:
     _run_sql(stage, name, "db-0", stdin="shop-galera.sql")
     stage.say("How is it?")
     stage.run("hasteward", "triage", *_WHERE)
-    stage.say("A backup, from the member that has the least to do.")
+    stage.say("Back up the least loaded member.")
     stage.run("hasteward", "init")
     stage.run("hasteward", "backup", *_WHERE)
     before = _checksums(stage, name)
-    stage.say("The accident, on one member and so on all.")
+    stage.say("The accident happens on one member, and replicates to all.")
     _run_sql(stage, name, "db-1", "DROP TABLE shop.orders; DELETE FROM shop.customers")
-    stage.say(
-        "The way back: loaded beside, compared by checksum on every member, swapped as one act for all."
-    )
+    stage.say("The restore loads next to the live data, compares checksums on all members, then swaps.")
     stage.run("hasteward", "restore", *_WHERE, "--dry-run")
     stage.run("hasteward", "restore", *_WHERE, "--yes")
     if _checksums(stage, name) != before:
         raise LabError("the restored data is not what was backed up")
-    stage.say("Equal on all three: every checksum is that from before the accident.")
+    stage.say("Equal on all three: the checksums match those from before the accident.")
     client = (*_client_command(name, "db-0"), "shop")
     recover_deleted_rows(stage, (*_WHERE, "--database", "shop"), client, sql_flag="-e")
     _show_member_failure(stage, name)
 
 
 def _show_member_failure(stage: Stage, name: str) -> None:
-    stage.say("A member dies, and does not get to write down where it was (exit status 20).")
+    stage.say("A member crashes before it can save its position. Triage exits with status 20.")
     stage.run("hasteward", "lab", "break", "--name", name, "stop", "db-2")
     stage.run("hasteward", "triage", *_WHERE, expect=(20,))
-    stage.say(
-        "Its position from a copy of its files; it was last with processes that went on: nothing is lost."
-    )
+    stage.say("A deep triage recovers its position from a copy of its files. No commit is lost.")
     stage.run("hasteward", "triage", *_WHERE, "--deep", expect=(20,))
 
 

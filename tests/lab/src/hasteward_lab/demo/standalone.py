@@ -23,13 +23,13 @@ _TIMEOUT_SECONDS = 60.0
 def tell(stage: Stage, name: str) -> None:
     """Run the demo; it needs no lab."""
     del name
-    stage.say("A real MariaDB server on this machine, and the word before every command that leads to it.")
+    stage.say("Start a real MariaDB server on this machine. A command prefix (--via) leads to it.")
     _start_server(stage)
     repository(stage, HASTEWARD_VIA=f"env HOME={stage.folder}")
     where = ("-e", "standalone", "-n", "office", "-c", "shop-db")
     shop = (*where, "--db-type", "mariadb", "--secret-file", "root-password")
     stage.run("hasteward", "init")
-    stage.say("A backup with mariadb-dump, section by section, each proven beside the server.")
+    stage.say("Back up with mariadb-dump. The dump is checksummed from the server to the repository.")
     stage.run("hasteward", "backup", *shop)
     stage.say("Business goes on. These orders are in no backup, only in the server's binary log.")
     _show_and_run_sql(stage, "INSERT INTO shop.orders (customer, total) VALUES (7, 19.90), (8, 250)")
@@ -43,11 +43,11 @@ def tell(stage: Stage, name: str) -> None:
     drop = re.search(r"^(\S+) .*DROP TABLE", changes, re.MULTILINE)
     if not drop:
         raise LabError("the accident is not listed")
-    stage.say("Back to the moment before it: replayed in a scratch server, loaded beside, checked, swapped.")
+    stage.say("Recover to just before the accident. The binary log is replayed in a scratch server.")
     stage.run("hasteward", "restore", *shop, "--database", "shop", "--before", drop[1], "--yes")
     if _checksums(stage) != before:
         raise LabError("the restored data is not that from before the accident")
-    stage.say("Every checksum is that from before the accident, with the new orders.")
+    stage.say("All checksums match those from before the accident, including the new orders.")
     client = ("mariadb", "--defaults-file=root.cnf", "-NB", "shop")
     recover_deleted_rows(stage, (*shop, "--database", "shop"), client, sql_flag="-e")
     stage.say("A backup is plain SQL:")
@@ -56,7 +56,7 @@ def tell(stage: Stage, name: str) -> None:
 
 
 def _show_directory_restore(stage: Stage) -> None:
-    stage.say("A directory goes the same way.")
+    stage.say("The same commands work for a directory.")
     wiki = stage.folder / "wiki"
     wiki.mkdir()
     (wiki / "home.md").write_text("# Home\n", encoding="utf-8")

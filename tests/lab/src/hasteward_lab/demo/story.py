@@ -27,7 +27,7 @@ def tell(stage: Stage, name: str) -> None:
     _psql(stage, name, primary, accident)
     if _checksums(stage, name, primary) == before:
         raise LabError("the accident changed nothing")
-    stage.say("The way back. First the plan, then the act; the old data stays beside.")
+    stage.say("Read the plan, then restore. The replaced data stays as a pre-restore copy.")
     stage.run("hasteward", "restore", *_WHERE, "--dry-run")
     stage.run("hasteward", "restore", *_WHERE, "--yes")
     after = _checksums(stage, name, primary)
@@ -66,20 +66,20 @@ def _start_cluster_with_data(stage: Stage, name: str) -> None:
 
 
 def _show_backup(stage: Stage) -> None:
-    stage.say("A repository, and a backup that counts only because it was proven.")
+    stage.say("Create a repository and back up. The dump is checksummed from the server to the repository.")
     stage.run("hasteward", "init")
     stage.run("hasteward", "backup", *_WHERE)
     stage.run("hasteward", "get", "backups")
 
 
 def _show_member_failure(stage: Stage, name: str) -> None:
-    stage.say("A replica dies. Triage names it, and what is no longer known (exit status 20).")
+    stage.say("A replica dies. Triage names the replica and the missing evidence, and exits with status 20.")
     stage.run("hasteward", "lab", "break", "--name", name, "stop", "pg-3")
     stage.run("hasteward", "triage", *_WHERE, expect=(20,))
 
 
 def _show_export(stage: Stage) -> None:
-    stage.say("The backup as a file, checked against its proof on the way out.")
+    stage.say("Export the backup to a file. The export verifies the checksums.")
     stage.run("hasteward", "export", *_WHERE, "--snapshot", "latest", "-o", "shop.sql.gz")
     with gzip.open(stage.folder / "shop.sql.gz") as file:
         lines = sum(1 for _ in file)

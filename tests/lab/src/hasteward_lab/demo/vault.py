@@ -16,12 +16,12 @@ _WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 def tell(stage: Stage, name: str) -> None:
     """Run the demo."""
     _start_cluster_with_secret(stage, name)
-    stage.say("A repository, and a snapshot that counts only because the leader led all the time.")
+    stage.say("Create a repository and back up. The snapshot counts only if the leader has not changed.")
     stage.run("hasteward", "init")
     stage.run("hasteward", "backup", *_WHERE)
     stage.say("The accident: all secrets are gone.")
     _bao(stage, name, "bao secrets disable kv")
-    stage.say("The way back. First the plan, then the act; what was live is kept on the leader's volume.")
+    stage.say("Read the plan, then restore. A pre-restore copy stays on the leader's volume.")
     stage.run("hasteward", "restore", *_WHERE, "--dry-run")
     stage.run("hasteward", "restore", *_WHERE, "--yes")
     if _bao(stage, name, "bao read -field=colour kv/shop").strip() != "green":
@@ -49,7 +49,7 @@ def _start_cluster_with_secret(stage: Stage, name: str) -> None:
 
 
 def _show_standby_failure(stage: Stage, name: str) -> None:
-    stage.say("A standby dies. Triage names it, and that no other may be lost (exit status 20).")
+    stage.say("A standby dies. Triage warns that one more loss would stop writes, and exits with status 20.")
     lab = Lab.attach(name)
     leader = next(
         pod["metadata"]["name"]

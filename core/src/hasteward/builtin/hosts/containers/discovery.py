@@ -271,7 +271,7 @@ class Containers:
             return offers[0]
         raise InvalidInput(
             "it has neither a database that is known, nor a named volume",
-            hint=f"say what it has by the label {LABEL_PREFIX}db-type or {LABEL_PREFIX}paths",
+            hint=f"specify what to back up with the label {LABEL_PREFIX}db-type or {LABEL_PREFIX}paths",
             code="containers.label",
         )
 
@@ -292,7 +292,7 @@ class Containers:
         try:
             self._memory.write(rows)
         except DependencyError as error:
-            self._run.warn(error.code, f"a container that goes will not be missed: {error.message}")
+            self._run.warn(error.code, f"a container that disappears will not be reported: {error.message}")
 
 
 def find_program(run: Execution) -> tuple[str, list[SeenContainer]]:

@@ -22,7 +22,7 @@ _LONGEST_NAME = 58  # of the 63 characters, the rest is for a number
 _CONTAINERS = f"""
 # Containers with the label {LABEL_PREFIX}policy are backed up too: hasteward get containers"""
 _MAIL = """
-# Who is told of a failure; `hasteward notify test` tries it. With a login and TLS:
+# Where to send failure notifications; test them with `hasteward notify test`. With a login and TLS:
 # notify = ["mailtos://USER:PASSWORD@smtp.example.org?from=hasteward@example.org&to=admin@example.org"]"""
 _SCHEDULE = """
 # Minute, hour, day, month and weekday, as for cron. The jobs run in this order.
@@ -30,7 +30,7 @@ default_schedule = "30 4 * * *"
 
 [jobs.backup]
 
-# Restores each backup into a scratch server below TMPDIR, and compares.
+# Restore test: loads each backup into a scratch server below TMPDIR, and compares the data.
 [jobs.verify]"""
 _PRUNE = """
 [jobs.prune]

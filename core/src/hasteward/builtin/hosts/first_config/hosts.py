@@ -91,7 +91,7 @@ def named_host(hosts: Sequence[BackedUpHost], name: str) -> BackedUpHost:
     matching = exact or [host for host in hosts if name.lower() in {"", host_name((), host.name)}]
     if len(matching) == 1:
         return matching[0]
-    wrong = "several hosts could be meant" if matching else f"no backup is of {name or 'a host'}"
+    wrong = "several hosts match" if matching else f"there is no backup of {name or 'a host'}"
     names = some_of([host.name for host in matching or hosts])
     raise InvalidInput(
         f"{wrong}; the repository has backups of {names}" if hosts else f"{wrong} in this repository",

@@ -32,7 +32,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
     file = _config_path(inputs.settings)
     location = settings.required("backups_path")
     if inputs.lookup(location):
-        raise InvalidInput(f"{location} is no path or URL of restic", code="setting.invalid")
+        raise InvalidInput(f"{location} is neither a path nor a restic URL", code="setting.invalid")
     folder = local_path(location)
     location = str(_absolute(folder)) if folder else location
     values = {setting.name: _value_for_file(settings.resolved(setting.name)) for setting in REPOSITORY}
@@ -44,7 +44,10 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
     values[password_source.setting.name] = _value_for_file(password_source)
     opening = _settings_for_opening(settings, location, password_source, new_password)
     if backend_of(location) in _NEED_VARIABLES and values.keys().isdisjoint(password.CREDENTIALS):
-        text = "a timer has none of this shell's variables: give those of the backend by credentials_file"
+        text = (
+            "a timer does not inherit this shell's variables:"
+            " put the backend's variables into a credentials_file"
+        )
         inputs.execution.warn("config.credentials", text)
     host = "".join(inputs.typed("from_host"))
     gone = settings.flag("original_is_gone")
@@ -146,7 +149,7 @@ def _directories(inputs: Inputs, repository: Path | None) -> tuple[str, ...]:
     directories = [_absolute(directory) for directory in inputs.typed("directory")]
     for directory in directories:
         if not os.path.isdir(directory) or directory == directory.parent:  # noqa: PTH112 (Path.is_dir raises without access)
-            raise InvalidInput(f"--directory {directory} is no directory below /", code="setting.invalid")
+            raise InvalidInput(f"--directory {directory} is not a directory below /", code="setting.invalid")
         if repository and repository.resolve().is_relative_to(directory.resolve()):
             raise InvalidInput(
                 f"--directory {directory} contains the repository, which would back up itself",

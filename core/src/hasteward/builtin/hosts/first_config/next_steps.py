@@ -72,10 +72,10 @@ def next_steps(
         _recovered_cluster(recovery, name, former.backups.get(name), named.get(name), check)
         for name in sorted({*former.tables, *former.backups})
     ]
-    problem = "nothing that runs here is known to be its server"
+    problem = "no matching database server was found on this machine"
     for backup in former.unplaced:
         hint = (
-            "install and start it, and run this again; or add a table"
+            "install and start it, and run this again; or add a section"
             f' [clusters.{backup.cluster.name}] with namespace = "{backup.cluster.namespace}"'
         )
         clusters.append(RecoveredCluster(backup.cluster.name, backup.about, "", problem, hint))
@@ -190,7 +190,9 @@ def _missing_here(recovery: Recovery) -> Iterator[str]:
                 if not shutil.which(program):
                     yield f"{program} is not here ({setting})"
                     if setting == "pre_hook":
-                        yield "that refuses restores too: until it is back, put # before pre_hook"
+                        yield (
+                            "a missing pre_hook blocks restores too: comment it out until the program is back"
+                        )
             elif key not in TABLES:
                 paths = paths_in_settings([(key, value)])
                 missing = (path for path in paths if not os.path.lexists(Path(path).expanduser()))

@@ -150,7 +150,9 @@ class FirstConfigRequest:
         hosts = self._without_peers(run, hosts)
         if hosts and self.console:
             self.console.note(["The repository has backups of", *(f"  {host.data}" for host in hosts)])
-            if name := self.console.ask("Which of them is to come back here? Its name, or Enter for none: "):
+            if name := self.console.ask(
+                "Which host do you want to recover here? Type its name, or Enter for none: "
+            ):
                 return self._adopt_host_config(run, repository, named_host(hosts, name))
             # still warn of a host with this machine's name, because new backups would continue its series
             hosts = [host for host in hosts if host_name((), host.name) == host_name((), platform.node())]

@@ -168,7 +168,7 @@ class JobsData(Result):
 def errors_of(answer: Envelope) -> Iterator[ErrorData]:
     """Yield the errors of a failed answer, or a generic error if it names none. A success yields nothing."""
     if not answer.success:
-        unnamed = RunFailed(f"it ended with exit code {answer.exit_code}", code="job.failed")
+        unnamed = RunFailed(f"it exited with status {answer.exit_code}", code="job.failed")
         yield from answer.errors or (error_data(unnamed),)
 
 

@@ -225,7 +225,7 @@ class _Service:
         finished = run.start(act, may_idle=True)
         for error in finished.answer().errors:
             run.recorder.emit(Warned(error.code, error.message))
-        run.recorder.emit(StepDone("run", f"{run.run.id} has ended with status {finished.status:d}"))
+        run.recorder.emit(StepDone("run", f"{run.run.id} exited with status {finished.status:d}"))
 
     def _job_ended(self, job: Job, answer: Envelope) -> None:
         """Count a finished job in the metrics, and let it start again although its run continues."""

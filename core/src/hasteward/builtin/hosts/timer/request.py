@@ -148,7 +148,8 @@ class TimerStatusRequest:
             _warn_silent(run, Alarm(Path(call.alarm).parent).why_silent())
         elif call:
             text = (
-                f"this timer tells nobody if it dies; install it again: {command_for('timer install', call)}"
+                "this timer sends no notification if hasteward crashes; install it again:"
+                f" {command_for('timer install', call)}"
             )
             run.warn("timer.outdated", text)
         # a file that somebody else wrote may hold a password
@@ -179,8 +180,10 @@ class RemoveTimerRequest:
 def _warn_silent(run: Execution, why: str) -> None:
     """Warn that the alarm cannot notify anybody, unless `why` is empty."""
     if why:
-        ping = "with ping_url in the configuration file, a monitor notices that"
-        run.warn("timer.silent", f"no message is sent if hasteward cannot start or is killed: {why}; {ping}")
+        ping = "set ping_url in the configuration file, so that a monitor detects missed runs"
+        run.warn(
+            "timer.silent", f"no notification is sent if hasteward cannot start or is killed: {why}; {ping}"
+        )
 
 
 def _installed_files(schedulers: Sequence[SystemScheduler]) -> list[TimerFile]:
@@ -221,7 +224,7 @@ def _require_only_root_can_write(paths: Sequence[Path]) -> None:
             is_open_to_all = status.st_mode & stat.S_IWOTH and not status.st_mode & stat.S_ISVTX
             if status.st_uid != 0 or is_open_to_all:
                 raise Refused(
-                    f"another user than root can change {place}, and so what the timer runs as root",
+                    f"a user other than root can change {place}, and so controls what the timer runs as root",
                     hint="let only root write to hasteward, its configuration and PATH, or add --force",
                     code="timer.writable",
                 )

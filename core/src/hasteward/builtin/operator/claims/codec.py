@@ -41,7 +41,7 @@ def decoded(data: bytes, *, request: bool = False) -> Any:
         return _from_json(json.loads(data), request)
     except (ImportError, AttributeError, KeyError, TypeError, ValueError) as error:
         raise DependencyError(
-            f"this hasteward and that of the operator's image do not understand each other: {error}",
+            f"this hasteward is incompatible with the one in the operator's image: {error}",
             hint="install the same release and plugins in both",
             code="claim.release",
         ) from error

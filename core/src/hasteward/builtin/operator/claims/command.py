@@ -31,7 +31,7 @@ def _work(_inputs: Inputs) -> Work:
     if VARIABLE not in os.environ:
         raise InvalidInput(
             "this is the command of a Job, and does nothing elsewhere",
-            hint="give the command that you mean --backups-path kubernetes:NAME",
+            hint="run the command that you need with --backups-path kubernetes:NAME",
             code="claim.no_job",
         )
     return Work(WorkerRequest(), _text)

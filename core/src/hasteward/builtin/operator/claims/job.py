@@ -79,7 +79,7 @@ class WorkerJob:
         self._account = body["spec"]["template"]["spec"]["serviceAccountName"]
         job = self._api.create(JOBS, self._namespace, body)
         self._report_progress(
-            f"{self._pvc_repository.name} is on a claim, so this runs in Job {self._namespace}/{self._name}"
+            f"{self._pvc_repository.name} is on a PVC, so this runs in Job {self._namespace}/{self._name}"
         )
         return self._wait_for_pod(job)
 
@@ -126,7 +126,8 @@ class WorkerJob:
         return DependencyError(
             f"the Job for {self._pvc_repository.name} cannot be used, and nothing was done:"
             f" {self._termination_reason() or why}",
-            hint="it needs the right to exec in its pod, and an operator of release 0.2.0 or newer",
+            hint="this command needs the privilege to exec in the Job's pod,"
+            " and an operator of release 0.2.0 or newer",
             code="claim.unreachable",
         )
 
@@ -220,11 +221,11 @@ class WorkerJob:
         if len(candidates) == 1:
             return next(iter(candidates.values()))
         if candidates:
-            why = f"the operators of {' and '.join(sorted(candidates))} each have a claim {claim}"
-            hint = "keep the Secret with its password in the namespace of the one that is meant"
+            why = f"the operators of {' and '.join(sorted(candidates))} each have a PVC {claim}"
+            hint = "keep the Secret with its password in the namespace of the operator that you want to use"
         else:
-            why = f"no namespace has both hasteward's operator and the claim {claim}"
-            hint = "install the operator, even with 0 replicas, and create the claim in its namespace"
+            why = f"no namespace has both hasteward's operator and the PVC {claim}"
+            hint = "install the operator, even with 0 replicas, and create the PVC in its namespace"
         raise InvalidInput(
             f"{self._pvc_repository.name} cannot be used: {why}", hint=hint, code="claim.no_operator"
         )

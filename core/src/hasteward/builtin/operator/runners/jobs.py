@@ -180,8 +180,8 @@ class JobRunner:
                     )
             if restic.repository.startswith(("/", "local:")) and not restic.volume_claim:
                 yield (
-                    f"BackupRepository {name} is a path, but Jobs have no volume there: set its"
-                    f" spec.restic.volumeClaim to a claim in namespace {self._settings.namespace}"
+                    f"BackupRepository {name} is a path, but Jobs have no volume there:"
+                    f" set its spec.restic.volumeClaim to a PVC in namespace {self._settings.namespace}"
                 )
 
     def _summary(self, record: TaskRecord, end_condition: Json) -> Summary:

@@ -160,7 +160,7 @@ class InsideRunner:
     def _dead_replica_summary(self, task: Task) -> Summary:
         """Return the summary for a task whose replica has died."""
         now = self._clock.now()
-        message = "the operator that ran it has ended"
+        message = "the operator pod that ran it has stopped"
         return Summary(str(task.kind), "", None, now, now, "operator.ended", message)
 
     def _beat(self) -> None:

@@ -179,7 +179,8 @@ class Repositories:
             if outcome.error in REPOSITORY_GONE_CODES and "snapshotCount" in self.status(name):
                 init_command = command_for(location_of(name), (), "init", "--force")
                 problem += (
-                    f"; if it is lost, bring it back, or give up its backups and begin anew: {init_command}"
+                    "; if it is lost, bring it back, or abandon its backups and start a new repository:"
+                    f" {init_command}"
                 )
             stats = outcome.facts if task.kind is TaskKind.STATS and outcome.succeeded else None
             body = self._bodies[name] | {"status": self.status(name)}
@@ -298,7 +299,7 @@ class Repositories:
             last_full = ""
         fields = {"shortage": shortage, "lastFull": last_full}
         self.update(name, {key: text for key, text in fields.items() if text or key in status})
-        return f"it is full: {shortage or 'the last write has found no room'}" if last_full else ""
+        return f"it is full: {shortage or 'the last write ran out of space'}" if last_full else ""
 
     def _update_metrics(self, name: str, status: Json) -> None:
         """Set a repository's metrics from its `status`: the last check, its readiness and its size."""

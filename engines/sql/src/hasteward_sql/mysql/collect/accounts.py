@@ -69,7 +69,7 @@ def open_journal(context: EngineContext, server: Server, names: Collection[str])
         # "": this schema stands in for no live schema
         *origin_sql(context, journal, ""),
         set_mark_sql(journal, PART, json.dumps(list(names)).encode()),
-        what="writing down which accounts are made",
+        what="recording the accounts to create",
     )
 
 
@@ -92,7 +92,7 @@ def create_accounts(context: EngineContext, server: Server, creates: Mapping[str
             try:
                 server.load(context, [create.encode()], what=f"account {name}", short=True)
             except RunFailed as error:
-                _warn(context, f"account {name} was not made", error)
+                _warn(context, f"account {name} was not created", error)
                 del default_roles[name]
     if default_roles and not server.scratch:
         _record_fingerprints(context, server, default_roles.keys())
@@ -104,7 +104,7 @@ def _record_fingerprints(context: EngineContext, server: Server, names: Collecti
     journal = journal_name(context)
     fingerprints = {account.name: _fingerprint(account) for account in _read_existing(context, server, names)}
     row = set_mark_sql(journal, _FINGERPRINTS, json.dumps(fingerprints).encode())
-    server.run(context, use(journal), row, what="writing down which accounts were made")
+    server.run(context, use(journal), row, what="recording the created accounts")
 
 
 def _read_existing(context: EngineContext, server: Server, names: Collection[str]) -> list[Account]:
@@ -203,7 +203,7 @@ def _grant_singly(context: EngineContext, server: Server, name: str, statements:
             server.run(context, statement, what=f"a grant of {name}")
         except RunFailed as error:
             shown = without_password_hashes([statement])[0]
-            _warn(context, f"account {name} lacks what the snapshot gives it: {shown}", error)
+            _warn(context, f"account {name} lacks grants that it has in the snapshot: {shown}", error)
 
 
 def _warn(context: EngineContext, text: str, error: RunFailed) -> None:
@@ -265,7 +265,7 @@ def compare_accounts(
     for name, grants in live_grants.items():
         if missing := missing_grants(rights[name], without_password_hashes(grants)):
             messages.append(
-                f"account {name} exists, and lacks what the snapshot gives it: {'; '.join(missing)}"
+                f"account {name} exists, and lacks grants that it has in the snapshot: {'; '.join(missing)}"
             )
     missing_accounts = tuple(name for name in rights if name not in live_grants and name not in existing)
     return missing_accounts, tuple(messages)

@@ -69,7 +69,9 @@ def position_obstacle(context: EngineContext, server: Server) -> str:
     if 0 < int(server.found.get(CONNECTIONS, "0")) < _CONNECTIONS_NEEDED:
         return f"{server.user} needs a {CONNECTIONS} of at least {_CONNECTIONS_NEEDED} to find it"
     if omits_replicated(context, server):
-        return "without log_replica_updates, the log lacks the writes of other servers"
+        return "without log_replica_updates, the binary log lacks the writes of other servers"
     if server.table(context, f"SHOW VARIABLES LIKE '{_SHOWS_KEYS}'") == [[_SHOWS_KEYS, "OFF"]]:
-        return f"a dump lacks the generated primary keys that the log has: SET PERSIST {_SHOWS_KEYS} = ON"
+        return (
+            f"a dump lacks the generated primary keys that the binary log has: SET PERSIST {_SHOWS_KEYS} = ON"
+        )
     return ""

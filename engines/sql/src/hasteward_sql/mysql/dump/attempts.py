@@ -100,7 +100,9 @@ class DumpAttempts:
     saved: dict[str, SavedSchema] = field(default_factory=dict)
     #: whether all schemas were dumped in one transaction
     one_moment: bool = False
-    binlog: BinlogPosition | NoPosition = field(default=NoPosition("the schemas are of different moments"))
+    binlog: BinlogPosition | NoPosition = field(
+        default=NoPosition("the schemas were dumped in separate transactions")
+    )
     binlog_lock: bool = False
     #: the binary log after the dump, if `binlog` holds only for the tables that were not changed until then
     _log_end: BinlogState | None = None
@@ -129,7 +131,11 @@ class DumpAttempts:
                 self._restart(error)
         else:
             reason = f"migrations in {some_of(sorted(self._failures))} broke the dump twice"
-        self._warn("dump.separately", f"each schema is dumped at its own moment: {reason}")
+        self._warn(
+            "dump.separately",
+            "each schema is dumped in its own transaction, so schemas may be inconsistent with each other:"
+            f" {reason}",
+        )
         while True:  # This ends, because a schema that fails too often is left out.
             try:
                 return self._dump_separately()

@@ -128,7 +128,7 @@ def _query_log(context: EngineContext, server: Server) -> BinlogState | NoPositi
         return NoPosition(f"the server does not tell it to {server.user}")
     replicates = server.galera or (is_mariadb and state.get("Slaves_running") != "0")
     if replicates and state.get("log_slave_updates") != "ON":
-        return NoPosition("without log_slave_updates, the log lacks the writes of other servers")
+        return NoPosition("without log_slave_updates, the binary log lacks the writes of other servers")
     if any(row[2:] for row in rows):  # only XA RECOVER prints more than two columns
         return NoPosition("an XA transaction is prepared")
     if is_mariadb:

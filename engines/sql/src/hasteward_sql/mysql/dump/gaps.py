@@ -135,7 +135,9 @@ def staleness(channel: Mapping[str, str]) -> Iterator[Gap]:
     if delay > LAG_SECONDS:
         yield stale("delay", f"{what} is delayed by {delay} s")
     if error := int(channel["Last_SQL_Errno"]) or int(channel["Last_IO_Errno"]):
-        yield stale("source", f"{what} fails with error {error}", "mend what SHOW REPLICA STATUS names")
+        yield stale(
+            "source", f"{what} fails with error {error}", "fix the error that SHOW REPLICA STATUS shows"
+        )
     elif "No" in threads:
         yield stale("pause", f"{what} is stopped", "START REPLICA (RESET REPLICA ALL if it was promoted)")
     elif behind != "NULL" and int(behind) > delay + LAG_SECONDS:

@@ -63,7 +63,7 @@ def _lock_error(context: EngineContext, server: Server) -> HastewardError | None
     locked = _locked_table(context, server)
     if locked is None:
         return None
-    waited = f"the dump waited in vain for a lock on table {'.'.join(locked)} in {server.where}"
+    waited = f"the dump timed out waiting for a lock on table {'.'.join(locked)} in {server.where}"
     for query in _LOCK_HOLDER_QUERIES:  # Each needs a plugin or privilege that may be missing.
         with contextlib.suppress(RunFailed):
             ids = query.format(*map(text_literal, locked))

@@ -140,7 +140,7 @@ def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:
     if not server.sees_accounts:
         notes.append(ACCOUNTS_NOT_DUMPED.format(server.user))
     if source.excluded:
-        notes.append(f"kept by earlier restores, not dumped: {', '.join(source.excluded)}")
+        notes.append(f"pre-restore copies, not dumped: {', '.join(source.excluded)}")
     return Plan(
         f"dump {cluster} from {server.flavour} {server.version} in {server.where}",
         tuple(steps),
@@ -163,8 +163,8 @@ def _report_gaps(
         schema = saved.schema
         if saved.changed:
             text = (
-                f"these objects of {schema.name} were created, altered or dropped during its dump, and may be"
-                f" missing or of another moment: {some_of(saved.changed)}"
+                f"these objects of {schema.name} were created, altered or dropped during its dump,"
+                f" and may be missing or inconsistent: {some_of(saved.changed)}"
             )
             context.reporter.emit(Warned("dump.counts", text))
         if empty := ignored_tables(server, schema, only_rows=True):

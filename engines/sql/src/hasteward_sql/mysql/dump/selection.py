@@ -70,7 +70,7 @@ def matching_tables(schemas: Sequence[Schema], pattern: str, *, unread: bool = F
         matched |= {(schema.name, table) for table in tables if table.lower() in hits}
     if not matched and _UNCLOSED.search(pattern):
         raise InvalidInput(
-            f"{pattern} is no pattern: its [ is not closed",
+            f"{pattern} is not a valid pattern: its [ is not closed",
             hint="give TABLE or SCHEMA.TABLE, with *, ? and [...] as in a shell",
             code="dump.pattern",
         )

@@ -82,7 +82,7 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
     available = [without_parked(schema, parked) for name, schema in all_schemas.items() if not is_ours(name)]
     if not available:
         raise Refused(
-            f"the server in {server.where} has no schema of a user: a backup of it would hide a data loss",
+            f"the server in {server.where} has no user schema: a backup of it would hide a data loss",
             hint="check that this is the right server and that its volume is mounted",
             code="dump.empty",
         )

@@ -96,8 +96,8 @@ def window(
         notes.append(f"the newest backup has no position, so an older one and its logs are needed: {reason}")
     if start.needs_programs:
         notes.append(
-            "statements were logged during the last backup: through them, a doubt about a non-transactional"
-            " table can spread to other tables; binlog_format=ROW prevents that"
+            "statements were logged during the last backup: their replay can spread an inconsistency from a"
+            " non-transactional table to other tables; binlog_format=ROW prevents that"
         )
     return RecoveryWindow(
         "the binary logs",
@@ -148,12 +148,12 @@ def recover(
     notes = [
         *map(describe_doubt, route.tables_in_doubt()),
         *route.doubts,
-        "what a session has changed under sql_log_bin=0 is in no log, and is missing",
+        "what a session has changed under sql_log_bin=0 is not in the binary log, and is missing",
     ]
     if target.time and server.flavour is Flavour.MARIADB:
         notes.append(
-            f"the log has whole seconds: commits from {format_utc(int(target.time.timestamp()))}"
-            " on are left out"
+            "the binary log records only whole seconds:"
+            f" commits from {format_utc(int(target.time.timestamp()))} on are left out"
         )
     plan = replace(
         plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)

@@ -68,7 +68,9 @@ def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[Restore
         hint = "back up the whole server; recovery is possible from then on"
         if options.target.time or options.target.before:
             hint = f"choose a moment in the window that `doctor` shows\nif it shows none, {hint}"
-        raise Refused(f"the binary logs continue no backup: {why}", hint=hint, code="recovery.no_base")
+        raise Refused(
+            f"no backup can serve as a base for the binary logs: {why}", hint=hint, code="recovery.no_base"
+        )
 
 
 @dataclass(slots=True)
@@ -96,7 +98,7 @@ class _BaseSearch:
             self.options.flag_later(source.snapshot_id)
             reason = "may hold changes from after that moment"
             if "server_time" in catalog_of(manifest):
-                reason = f"serves only from {format_utc(earliest_recovery_time(self.logs, manifest))}"
+                reason = f"is usable only from {format_utc(earliest_recovery_time(self.logs, manifest))}"
         elif target.time or not unfit:
             self.options.flag_earlier(source.snapshot_id)
         if reason:
@@ -132,7 +134,7 @@ def _why_unfit(manifest: Manifest, target: RecoveryTarget) -> str:
         return "leaves out schemas"
     if not has_position(catalog):
         reason = catalog.get("no_position")
-        return "has no position in the log" + (f" ({reason})" if reason else "")
+        return "has no position in the binary log" + (f" ({reason})" if reason else "")
     if _contains_transaction(manifest, target.before):
         return f"holds {target.before} already"
     return ""
@@ -172,5 +174,5 @@ def _why_not_continued(logs: BinaryLogs, manifest: Manifest, identifiers: dict[s
     if not logs.has_position(file, offset, position["gtid"]) or logs.created_at(
         file
     ) >= earliest_recovery_time(logs, manifest):
-        return f"does not fit {file}, which was cut or begun anew (RESET MASTER)"
+        return f"does not fit {file}, which was truncated or reset (RESET MASTER)"
     return ""

@@ -141,7 +141,7 @@ def _events_during(logs: BinaryLogs, conditional: ConditionalPosition) -> Iterat
             yield event
             has_reached_end = event.file == end_file and event.end >= end_offset
     if not has_reached_end:
-        raise incomplete_logs_error(f"{end_file} is cut before position {end_offset}")
+        raise incomplete_logs_error(f"{end_file} is truncated before position {end_offset}")
 
 
 def _read_overlap(events: Iterable[LogEvent], tracker: DoubtTracker) -> _Overlap:

@@ -172,7 +172,9 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
             context, scratch.place, argv, watch, what="the replay", algorithm=scratch.algorithm
         ).said
     except HastewardError as error:  # its message may quote a statement
-        raise Untried(f"the replay broke off ({error.code})", hint="run the same command again") from None
+        raise Untried(
+            f"the replay was interrupted ({error.code})", hint="run the same command again"
+        ) from None
     if not tail.endswith(f"reached {route.gtid}\n".encode()):
         raise _failure(stderr, route, log_program(scratch))
     # XA transactions that were only prepared at the target had not been committed.
@@ -207,9 +209,9 @@ def _failure(stderr: str, route: ReplayRoute, program: str) -> HastewardError:
         )
     text = errors[-1][1] if number in _ERRORS_WITHOUT_DATA else "its text may quote a row, and is not shown"
     return Refused(
-        f"the replay failed with error {number} ({text}): the log needs something that the backup lacks, such"
-        " as excluded rows, data that a restore had kept, a temporary table, a plugin, or a change under"
-        " sql_log_bin=0",
+        f"the replay failed with error {number} ({text}): the binary log needs something that the backup"
+        " lacks, such as excluded rows, a pre-restore copy, a temporary table, a plugin,"
+        " or a change under sql_log_bin=0",
         hint="recover to a moment before that change, or after the next backup",
         code="recovery.replay",
     )

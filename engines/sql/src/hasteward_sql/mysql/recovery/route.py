@@ -188,7 +188,7 @@ def find_route(
                 by_rows = cursor.by_rows
     except Refused as error:
         if route.gtid:
-            error.message += f"; they are whole up to transaction {route.gtid} of {format_utc(route.time)}"
+            error.message += f"; they are complete up to transaction {route.gtid} of {format_utc(route.time)}"
         raise
     if target.before and cursor.gtid != target.before:
         raise no_such_change(target.before)
@@ -216,10 +216,12 @@ def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor
     if previous is None or event.kind not in {GTID, FORMAT}:
         return
     if cursor.open:
-        raise incomplete_logs_error(f"{previous.file} is cut inside transaction {cursor.gtid}")
+        raise incomplete_logs_error(f"{previous.file} is truncated inside transaction {cursor.gtid}")
     if _is_restart(event, previous):
         crash = (
-            "" if previous.kind == STOP else " after a crash, which can cut the log unless sync_binlog is 1"
+            ""
+            if previous.kind == STOP
+            else " after a crash, which can truncate the binary log unless sync_binlog is 1"
         )
         route.doubts.append(
             f"the server started again at {format_utc(event.time)}{crash}; if it ran without"

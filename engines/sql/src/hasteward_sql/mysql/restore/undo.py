@@ -93,8 +93,8 @@ def undo_restore(
     )
     if not chosen and run_to_undo not in {died_in_swap, died_in_load, *loading.values()}:
         raise Refused(
-            f"run {run} has kept nothing in the server that could be restored: it replaced nothing, or the"
-            " replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
+            f"run {run} has no pre-restore copy in the server: it replaced nothing,"
+            " or the replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
@@ -129,7 +129,7 @@ def _require_unchanged(chosen: Iterable[KeptSchema], *, planned: Survey, current
     for kept in chosen:
         has_appeared = kept.live in current.schemas and kept.live not in planned.schemas
         if kept not in current.kept or has_appeared:
-            raise outdated(f"schema {kept.live}, or what is kept of it, has changed")
+            raise outdated(f"schema {kept.live} or its pre-restore copy has changed")
 
 
 def _swaps_to_undo(
@@ -191,7 +191,9 @@ def _check_complete(survey: Survey, chosen: Collection[KeptSchema], *, named: bo
     if not gone:
         return []
     run = next(iter(chosen)).run
-    text = f"run {run} has nothing kept of {', '.join(sorted(gone))}, so only a part of it can be undone"
+    text = (
+        f"run {run} has no pre-restore copy of {', '.join(sorted(gone))}, so only a part of it can be undone"
+    )
     if named:
         return [text]
     raise Refused(text, hint=f"hasteward undo {run}   # with the same options", code="undo.incomplete")
@@ -231,7 +233,7 @@ def _disabled_event_notes(survey: Survey, kept: KeptSchema) -> list[str]:
     """
     programs = survey.marks.get(kept.name, {}).get("programs", b"")
     return [
-        f"stays off, because nothing tells whether it ran: {how_to_enable(kept.live, name, definer)}"
+        f"stays off, because it is unknown whether it was enabled: {how_to_enable(kept.live, name, definer)}"
         for name, definer in Rewrite().apply(programs).events.items()
     ]
 

@@ -54,11 +54,11 @@ def restore_checks(context: EngineContext, login: Login, role_hosts: Sequence[st
         text = (
             f"a restore has to end the sessions of {some(printable(other_roles))}, and {login.user} may not"
         )
-        remedy = f"have this run: GRANT pg_signal_backend TO {identifier(login.user)}"
+        remedy = f"ask an administrator to run: GRANT pg_signal_backend TO {identifier(login.user)}"
         warnings.append(Check("restore", text, CheckStatus.WARNING, remedy))
     yield from warnings
     if not warnings:
-        yield Check("restore", f"{login.user} has the rights to restore its databases")
+        yield Check("restore", f"{login.user} has the privileges to restore its databases")
 
 
 def _admission_checks(context: EngineContext, login: Login, role_hosts: Sequence[str]) -> Iterator[Check]:

@@ -85,7 +85,7 @@ def staleness(replay: Mapping[str, Any]) -> Iterator[Gap]:
     `replay` has the "age" of its data and its configured "delay" in seconds, and the "backlog" of WAL that is
     received but not replayed in bytes. The age alone proves nothing, because the primary may be idle.
     """
-    since = f"its data is of {replay['time']} UTC"
+    since = f"its data is as of {replay['time']} UTC"
     overdue = replay["age"] - replay["delay"]  # seconds beyond the configured delay
     if replay["delay"] > LAG_SECONDS:
         yield stale("delay", f"the standby delays its replay by {replay['delay']} s")

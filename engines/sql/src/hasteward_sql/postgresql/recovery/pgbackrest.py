@@ -184,7 +184,7 @@ def _read_archived_server(context: EngineContext, server: Server) -> ArchivedSer
     state = read_wal_state(context, login)
     stanza = find_stanza(context, login.place, server, state.archive_command)
     for why in stanza.unread:
-        context.reporter.emit(Warned("recovery.repository", f"going on without pgBackRest's {why}"))
+        context.reporter.emit(Warned("recovery.repository", f"continuing without pgBackRest's {why}"))
     backups = state.history.usable(stanza.backups)
     if not backups:
         raise Refused(

@@ -55,8 +55,8 @@ def require_on_history(context: EngineContext, login: Login, live: WalHistory) -
     timeline = reached.timeline_at(end - 1)
     if timeline != live.timeline_at(end - 1):
         raise Refused(
-            f"the replay ended at {format_lsn(end)} of timeline {timeline}, which has not led to the live"
-            f" server on timeline {live.timeline}",
+            f"the replay ended at {format_lsn(end)} of timeline {timeline},"
+            f" which is not in the history of the live server on timeline {live.timeline}",
             hint=f"check that the archive has {live.file}",
             code="recovery.timeline",
         )

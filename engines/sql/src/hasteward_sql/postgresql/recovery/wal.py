@@ -128,7 +128,7 @@ class WalReader:
                 archive()
                 archive = None
             elif fetch_error:
-                reach = f"; the last commit before it is of {in_utc(last.time)}" if last else ""
+                reach = f"; the last commit before it was at {in_utc(last.time)}" if last else ""
                 what = f"WAL segment {self.history.segment(next_segment)}"
                 raise archive_error(what, fetch_error + reach, self.stanza.hint("verify"))
 

@@ -280,7 +280,7 @@ def _load_notes(manifest: Manifest, items: Sequence[DatabaseRestore]) -> list[st
     loaded_directly = [item.name for item in items if item.loaded_as == item.name]
     if loaded_directly:
         notes.append(
-            f"if the load fails, what has arrived of {', '.join(loaded_directly)} is set aside and kept"
+            f"if the load fails, the loaded part of {', '.join(loaded_directly)} is set aside and kept"
         )
     return notes
 
@@ -615,7 +615,7 @@ def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Se
     notes = []
     # What the backup's login could not read.
     if unseen := catalog.get("unseen"):
-        notes.append(f"not in the snapshot, which no superuser has made: {'; '.join(unseen)}")
+        notes.append(f"not in the snapshot, which was not made by a superuser: {'; '.join(unseen)}")
     left_out: list[str] = []
     for name in wanted:
         entry = catalog["databases"][name]

@@ -218,7 +218,10 @@ def check_needs(
                 code="restore.extension",
             )
     if options.as_superuser:
-        note = "AS SUPERUSER: all code in the dump runs with superuser rights, in this database and in others"
+        note = (
+            "AS SUPERUSER: all code in the dump runs with superuser privileges,"
+            " in this database and in others"
+        )
         return [note] if destination.login.superuser else []
     check_restricts(destination)
     # With --force, a login that is no superuser leaves out what it cannot create.

@@ -96,7 +96,7 @@ def _check_unused(server: ServerSurvey, chosen: Sequence[KeptData]) -> None:
             users = ", ".join((*database.applications, *database.strangers)) or "somebody"
             raise Refused(
                 f"{data.name} is in use by {users}; nothing was discarded",
-                hint="end its sessions, or name only other kept data",
+                hint="end its sessions, or name only other pre-restore copies",
                 code="discard.needed",
             )
 
@@ -111,7 +111,7 @@ def _check_not_only_copy(server: ServerSurvey, chosen: Sequence[KeptData]) -> No
         if name and not _is_complete(server, name):
             raise Refused(
                 f"{data.name} is needed to undo the unfinished restore of {name}; nothing was discarded",
-                hint=f"undo run {data.run} or restore again, or name only other kept data",
+                hint=f"undo run {data.run} or restore again, or name only other pre-restore copies",
                 code="discard.needed",
             )
 

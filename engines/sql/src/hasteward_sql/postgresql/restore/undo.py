@@ -79,8 +79,8 @@ def undo_restore(
     tables = added_tables(context, destination.login, server)
     if run and run not in swaps and run not in tables:
         raise Refused(
-            f"run {run} has kept nothing in {destination.texts.whole} that could be restored: it replaced"
-            " nothing, or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
+            f"run {run} has no pre-restore copy in {destination.texts.whole}: it replaced nothing,"
+            " or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )

@@ -184,7 +184,7 @@ class ArchiveReader:
             if len(self._buffer) < len(_MAGIC):
                 return
             if not self._buffer.startswith(_MAGIC):
-                raise _damaged_archive_error("it does not begin like one")
+                raise _damaged_archive_error("its header is missing")
             del self._buffer[: len(_MAGIC)]
             self._begun = True
         while True:
@@ -265,7 +265,7 @@ def _name_in(header: Mapping[str, Any]) -> CollectionName:
 
 
 def _damaged_archive_error(why: str) -> Unproven:
-    return Unproven(f"the archive of mongodump is not whole: {why}", code="proof.end_marker")
+    return Unproven(f"the archive of mongodump is incomplete: {why}", code="proof.end_marker")
 
 
 class ArchiveWriter:

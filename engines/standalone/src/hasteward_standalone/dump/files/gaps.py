@@ -90,7 +90,8 @@ def check_volumes(
             state = "empty or nearly empty" if is_mounted else "not mounted"
             text = f"the volume {path} had files, and is {state} now"
             hint = (
-                f"mount the volume that has the files; if all is well, add --may-be-empty {shlex.quote(path)}"
+                "mount the volume that has the files; if this is expected,"
+                f" add --may-be-empty {shlex.quote(path)}"
             )
             context.reporter.emit(Gap("files.volume", text, subject=path, missing=not is_mounted, hint=hint))
             states[path] = VolumeState(bytes=recorded[path]["bytes"], missed=True)

@@ -346,7 +346,7 @@ def _check_empty(
             if name in allowed:
                 hint += "; --may-be-empty needs another --path that has files"
             raise Refused(text, hint=hint, code="dump.empty")
-        hint += f"; if all is well, add --may-be-empty {shlex.quote(name)}"
+        hint += f"; if this is expected, add --may-be-empty {shlex.quote(name)}"
         last = last_backup(earlier, name)
         if last and name not in last.catalog.get(EMPTY, ()):
             raise Refused(

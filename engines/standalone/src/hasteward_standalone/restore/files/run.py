@@ -387,7 +387,7 @@ def _require_space(
     output = script_output(context, where, _SPACE, path)
     if output.startswith("/"):
         raise InvalidInput(
-            f"{path} cannot be created in {where}: {output} is no directory that can be written",
+            f"{path} cannot be created in {where}: {output} is not a writable directory",
             hint="name another one with --into",
             code="files.absent",
         )
@@ -411,7 +411,7 @@ def _notes_on_destinations(
         for volume in target.parts.volumes:
             yield f"{volume} is a separate volume and is restored too"
         for path in target.parts.left:
-            yield f"{path} is mounted or closed and cannot be replaced: it is left as it is"
+            yield f"{path} is a mount point or inaccessible, and cannot be replaced: it is left as it is"
     if is_here(where) and saved.tree and OWNERS not in saved.catalog:
         yield "files keep the numeric ids of their owners: on a new host, check them with ls -l"
     if saved.catalog.get("tar") == GNU:

@@ -312,8 +312,8 @@ def _matches_any(pattern: str, paths_by_folder: Mapping[str, Collection[str]]) -
 
 def _nothing_restored_error(what: str) -> InvalidInput:
     return InvalidInput(
-        f"nothing was restored, because {what} stays as it is: it is excluded, mounted, a repository, needed"
-        " by hasteward, or the log of a SQLite database",
-        hint="restore it to another place with --into; name a database instead of its log",
+        f"nothing was restored, because {what} stays as it is: it is excluded, mounted, a repository,"
+        " needed by hasteward, or the WAL or journal of a SQLite database",
+        hint="restore it to another place with --into; for SQLite, name the database file itself",
         code="restore.no_such_file",
     )

@@ -201,7 +201,7 @@ enter() { # the directories above the listed paths must be writable, and no link
     [ ! -d "$from/$d" ] || [ -w "$from/$d" ] || chmod u+w -- "$from/$d"
     until there "$d"; do d=${d%/*}; done
     (cd -P -- "$d" && [ -w . ] && [ "$PWD" = "$top${d#.}" ]) ||
-      { printf '%s is no directory that can be written\n' "$top${d#.}" >&2; return 1; }
+      { printf '%s is not a writable directory\n' "$top${d#.}" >&2; return 1; }
   done <"$old/.hasteward-paths"
 }
 [ -e .hasteward-swap ] && exit 6
@@ -309,7 +309,8 @@ def swap_all(
         if answer.exit_status == _NOT_WRITABLE:
             raise Refused(
                 f"{doing} cannot begin, and nothing was moved: {answer.stderr.strip()}",
-                hint="make it one (chmod u+w), or run this as root; then run the same command again",
+                hint="make the directory writable (chmod u+w), or run this as root;"
+                " then run the same command again",
                 code="restore.files",
             )
         raise RunFailed(

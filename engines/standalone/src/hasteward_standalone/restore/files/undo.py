@@ -93,7 +93,7 @@ def undo_restore(
         return PutBack(run_to_undo, planned_only=True)
     with planned.locked(context) as (locked, site):
         if _kept_by(site, run_to_undo) != kept or _missing_files(locked, site, run_to_undo) != missing:
-            raise outdated(f"what run {run_to_undo} has kept was changed")
+            raise outdated(f"the pre-restore copy of run {run_to_undo} was changed")
         end_orphans(locked, where)
         recovered = recover(locked, where, site.traces)
         result = _swap_back(locked, site.reread(locked) if recovered else site, run_to_undo, old, missing)
@@ -215,7 +215,8 @@ def _require_undoable(site: Site, run: str, chosen: Mapping[str, RestoreFolder])
         since = [kept for kept in of_later_runs if kept]
         if closed := [kept.name for kept in (folder, *since) if kept.closed]:
             raise Refused(
-                f"{path}/{closed[-1]} in {site.where} was kept by a restore of another user, and is closed",
+                f"{path}/{closed[-1]} in {site.where} was kept by a restore of another user,"
+                " and is not accessible",
                 hint="run this as that user there, or as root",
                 code="undo.closed",
             )

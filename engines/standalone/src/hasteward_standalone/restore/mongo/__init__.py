@@ -182,7 +182,7 @@ def _require_new_database(state: ServerState, name: str) -> None:
     """Raise InvalidInput unless --as can create this database."""
     if not name.isprintable() or not _DATABASE.fullmatch(name.encode()) or name.lower() in _RESERVED:
         raise InvalidInput(
-            f"--as {name} is reserved, or no name of a database",
+            f"--as {name} is reserved, or is not a valid database name",
             hint='give up to 63 bytes, without spaces and / \\ . " $',
             code="restore.name",
         )
@@ -292,7 +292,7 @@ def _notes_on_limits(state: ServerState, stored: Prelude, record: JournalRecord)
     """Return the plan's notes on the swap, consistency, TTL indexes, time series and server versions."""
     notes = swap_notes(state, record)
     if not stored.has_oplog:
-        notes.append("the backup is not of one moment: writes during its dump are in it only in part")
+        notes.append("the backup may be inconsistent: it has only some of the writes made during its dump")
     indexes = []
     for collection in state.live(record.databases):
         indexes.extend(collection.metadata.get("indexes", ()))
@@ -313,7 +313,7 @@ def _notes(
     source: RestoreSource, scope: RestoreScope, record: JournalRecord, skipped: set[str]
 ) -> Iterator[str]:
     """Yield the plan's notes on the space needed, the `skipped` databases, and the limits of this login."""
-    twice = " twice, and room for a copy of the live collections" if record.copies else ""
+    twice = " twice, and space for a copy of the live collections" if record.copies else ""
     yield (
         "free space is not checked:"
         f" the server needs {rounded_size(source.manifest.size)} and the indexes{twice}"

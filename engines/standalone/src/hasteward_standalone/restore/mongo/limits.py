@@ -58,7 +58,7 @@ def scope_of(
     # the dump. The manifest lists them by their original names, not by the name from --as.
     sources = options.databases if options.rename else writable
     if stored.has_oplog and set(sources) & set(manifest.catalog.get("written", sources)):
-        left_out.append("the writes during the dump (the data is then not of one moment)")
+        left_out.append("the writes during the dump (the data may then be inconsistent)")
     if rights.sharded:
         left_out.append("sharding (also after an undo)")
     if left_out and not options.force:

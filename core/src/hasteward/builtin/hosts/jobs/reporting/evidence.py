@@ -60,7 +60,7 @@ class JobRecord:
         job = self.planned.job
         last = self.last
         if last and last.failures:
-            cause = last.message or f"it has ended with exit status {last.status}"
+            cause = last.message or f"it exited with status {last.status}"
             retry_command = shlex.join(["hasteward", "run", job.name, "--failed"])
             since = last.failing_since or last.begun
             yield FailedRun(

@@ -46,7 +46,7 @@ class FormerClusters:
         raise Refused(
             f"{self._path} no longer has a cluster (it had {clusters[0]}), so the job would"
             f" {command} the backups of all machines in the repository",
-            hint=f"remove [jobs.{job}]; or, if that is meant, add to it: all_clusters = true",
+            hint=f"remove [jobs.{job}]; or, if that is intended, add to it: all_clusters = true",
             code="job.widened",
         )
 

@@ -159,7 +159,7 @@ class BinaryLogs:
                 body_end = -4 if has_checksums else None
                 yield LogEvent(kind, time, data, data[HEADER.size : body_end], file, at)
         if at != size or has_checksums is None:
-            raise incomplete_logs_error(f"{file} is cut at position {at}")
+            raise incomplete_logs_error(f"{file} is truncated at position {at}")
 
     @contextlib.contextmanager
     def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
@@ -211,7 +211,9 @@ def _check_gtid_list(event: LogEvent, last_gtids: Mapping[str, str]) -> None:
     lost = event.earlier_gtids.items() - last_gtids.items()
     if lost:
         _domain, gtid = min(lost)
-        raise incomplete_logs_error(f"a file before {event.file} is missing or cut, with transaction {gtid}")
+        raise incomplete_logs_error(
+            f"a file before {event.file} is missing or truncated, with transaction {gtid}"
+        )
 
 
 def _check_succession(last: LogEvent, first: LogEvent) -> None:
@@ -222,7 +224,7 @@ def _check_succession(last: LogEvent, first: LogEvent) -> None:
     if file_number(first.file) != file_number(last.file) + 1:
         raise incomplete_logs_error(f"a file between {last.file} and {first.file} is missing")
     if last.kind != ROTATE and not first.at_startup:
-        raise incomplete_logs_error(f"{last.file} is cut at position {last.end}")
+        raise incomplete_logs_error(f"{last.file} is truncated at position {last.end}")
 
 
 def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:

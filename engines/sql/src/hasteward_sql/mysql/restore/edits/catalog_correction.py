@@ -189,7 +189,7 @@ class _StoredSchema(DumpedTables):
             return []
         counts = [counted(count, kind.removesuffix("s")) for kind, count in self._counts().items() if count]
         content = ", ".join(counts) or "empty"
-        summary = f"{self.name} changed during the backup, and comes as it was dumped ({content})"
+        summary = f"{self.name} changed during the backup, and is restored as it was dumped ({content})"
         return ["; ".join([summary, *details])]
 
 

@@ -482,7 +482,7 @@ def _rewritten(context: EngineContext, item: RestoreItem, text: bytes, loading: 
         loading.switched_off[live, name] = how_to_enable(live, name, definer)
     if result.events and not item.rewrite.switch_off:
         events = ", ".join(result.events)
-        warning = f"events of {live} stay off, because nothing tells whether they ran: {events}"
+        warning = f"events of {live} stay off, because it is unknown whether they were enabled: {events}"
         context.reporter.emit(Warned("restore.events", warning))
     if result.unsure:
         warning = f"these programs of {live} may still use schema {item.name}: {', '.join(result.unsure)}"

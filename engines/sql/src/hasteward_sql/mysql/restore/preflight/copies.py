@@ -131,7 +131,7 @@ def copy_notes(
     `twins` maps accounts of the original cluster to the local accounts that take their place.
     """
     if options.table and options.rename:
-        return ["the table comes without its triggers, foreign keys and defaults from sequences"]
+        return ["the table is restored without its triggers, foreign keys and defaults from sequences"]
     notes = [
         f"account {account_name(*theirs)} is not created; {account_name(*ours)} keeps its password, and"
         " becomes the definer of its programs and views"
@@ -139,12 +139,12 @@ def copy_notes(
     ]
     has_events = any(may_have_events(item.entry) for item in items if not item.table)
     if options.is_copy and has_events:
-        notes.append("events arrive switched off")
+        notes.append("events are restored disabled")
     if options.rename:
         old = items[0].name
         new = items[0].names.live
         notes.append(f"where a view, a program or a default names {old}, the copy names {new}")
-        notes.append(f"no account is created, and none gets rights on {new}, not even its definers")
+        notes.append(f"no account is created, and none gets privileges on {new}, not even its definers")
         if keys := [f"{key.key} to {key.target}" for key in crossings_of(manifest, old) if key.target != old]:
             notes.append(f"foreign keys of the copy refer to other live schemas too: {some_of(keys)}")
     return notes

@@ -300,7 +300,9 @@ def check_definers(server: Server, definers: set[User], *, force: bool) -> list[
         return []
     names = some_of(sorted(account_name(*definer) for definer in others))
     if force:
-        return [f"views and programs of {names} get {server.user} as their definer, and run with its rights"]
+        return [
+            f"views and programs of {names} get {server.user} as their definer, and run with its privileges"
+        ]
     privilege = "SET USER"
     if server.flavour is Flavour.MYSQL:
         privilege = "SET_ANY_DEFINER" if server.release >= _ANY_DEFINER_SINCE else "SET_USER_ID"

@@ -256,7 +256,7 @@ def _reversal_notes(server: Server, clearable: Sequence[SwapNames]) -> list[str]
         notes.append(f"if the restore fails, all that is in {schemas} by then is set aside and kept")
     if not may_record(server):
         notes.append(
-            f"{server.user} has no rights on {RECORD}, so hasteward undo will not know of this restore"
+            f"{server.user} has no privileges on {RECORD}, so hasteward undo will not know of this restore"
         )
     return notes
 
@@ -533,7 +533,8 @@ def _scope_notes(
     notes = []
     if options.is_copy and options.databases:
         notes.append(
-            "of the other cluster's accounts, only definers and those with rights on these schemas come"
+            "of the other cluster's accounts, only definers and those with privileges on these schemas are"
+            " restored"
         )
     notes.append("accounts that exist keep their passwords and grants")
     skipped = [name for name in catalog_of(manifest)["schemas"] if name not in restored]

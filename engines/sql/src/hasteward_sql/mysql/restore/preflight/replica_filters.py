@@ -75,8 +75,8 @@ class ReplicaFilters:
         if self.followed and not force:
             raise Refused(
                 f"tables are moved between schemas, and {text}",
-                hint="remove the filters; or back up, DROP DATABASE, then restore with --snapshot: a missing"
-                " schema is loaded in place; or restore with --force, and set up the replicas anew",
+                hint="remove the filters; or back up, DROP DATABASE, then restore with --snapshot: a"
+                " missing schema is loaded in place; or restore with --force, and rebuild the replicas",
                 code="restore.filtered",
             )
         return [*notes, f"FORCED past: {text}" if self.followed else f"none is connected, but {text}"]

@@ -70,11 +70,11 @@ def restore_routine_grants(context: EngineContext, server: Server, *marks: Mappi
     if not statements:
         return
     try:
-        server.run(context, *statements, what="the rights on routines")
+        server.run(context, *statements, what="the grants on routines")
     except RunFailed:
         for statement in statements:
             try:
-                server.run(context, statement, what="a right on a routine")
+                server.run(context, statement, what="a grant on a routine")
             except RunFailed as error:
                 if _NO_ROUTINE not in error.message:
                     text = f"a grant on a routine could not be restored: {statement} ({error.message})"

@@ -48,7 +48,7 @@ def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
         )
     wanted = [name for name in available if not databases or name in databases]
     if not wanted:
-        raise InvalidInput("the snapshot has no schema of a user", code="restore.nothing")
+        raise InvalidInput("the snapshot has no user schema", code="restore.nothing")
     for name in wanted:
         if any(manifest.section(f"{kind}:{name}") is None for kind in ("tables", "programs", "views")):
             raise Refused(
@@ -289,7 +289,7 @@ def check_space(
             return [f"FORCED past: the free space in {folder} could not be read"]
         raise Refused(
             f"the free space in {folder} could not be read, and {rounded_size(needed)} are needed",
-            hint="--force restores without knowing",
+            hint="--force restores without this check",
             code="restore.space_unread",
         )
     if free < needed:

@@ -425,7 +425,7 @@ def _masked(text: bytes) -> bytes:
 
 def _not_extractable_error(wanted: str, why: str) -> InvalidInput:
     return InvalidInput(
-        printable(f"table {wanted} {why}, so it cannot be taken out by itself"),
+        printable(f"table {wanted} {why}, so it cannot be restored by itself"),
         hint="restore its database under another name: --as NAME without --table",
         code="restore.table_not_whole",
     )

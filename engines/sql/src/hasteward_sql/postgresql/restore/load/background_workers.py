@@ -41,7 +41,10 @@ def notes(items: Sequence[DatabaseRestore]) -> Iterator[str]:
                 " original received after this backup are not sent again, and stay MISSING here"
             )
             if "subscriptions" not in item.entry:
-                yield f"the backup does not say whether subscription {name} was enabled; it is taken to be"
+                yield (
+                    f"the backup does not say whether subscription {name} was enabled;"
+                    " it is assumed to have been enabled"
+                )
 
 
 def start(context: EngineContext, login: Login, items: Sequence[DatabaseRestore]) -> Iterator[str]:

@@ -478,7 +478,7 @@ class DatabaseLoader:
             # Only the last commit waits for the disk and the standbys. That covers all earlier commits.
             script += _ASYNC_COMMIT + loader.last_steps(findings.get(loader.item.loaded_as, _NO_FINDINGS))
             script += f"RESET synchronous_commit;\n{database_properties(loader.item, login)}"
-        what = f"the owners, rights and settings of {', '.join(loader.name for loader in batch)}"
+        what = f"the owners, privileges and settings of {', '.join(loader.name for loader in batch)}"
         try:
             with self._server_objects_lock(*others):
                 output = self._run_script(script, what, database=self.item.loaded_as)
@@ -668,7 +668,7 @@ class DatabaseLoader:
         login = self._destination.login
         script = rights + enable_refresh(self.role.name if self.role else "", item.entry["owner"])
         self._take_report(
-            self._run_script(script + self._report_sql, f"the rights of {item.name}", database=name)
+            self._run_script(script + self._report_sql, f"the privileges of {item.name}", database=name)
         )
         self._run_as_load_role(refresh(analyse=self._target.analyse), f"refreshing the views of {name}")
         for view in query(self._context, login, UNPOPULATED, database=name):

@@ -87,7 +87,7 @@ def limit_to_privileges(
     if not server.createdb and not empty:
         raise _cannot_create_database(abilities, target.items)
     notes = [
-        f"{abilities.user} is not a superuser: the dump runs with its rights",
+        f"{abilities.user} is not a superuser: the dump runs with its privileges",
         "privileges on objects of the system and of extensions stay as the server gives them",
     ]
 
@@ -180,7 +180,7 @@ def _missing_attribute(abilities: _Abilities, attribute: str, why_needed: str, a
     """Return the refusal for a login that lacks a role `attribute` such as CREATEDB."""
     return Refused(
         f"{abilities.user} is not a superuser and lacks {attribute}, but {why_needed}",
-        hint=f"{alternative}, give another role with --db-user, or have this run:"
+        hint=f"{alternative}, give another role with --db-user, or ask an administrator to run:"
         f" ALTER ROLE {identifier(abilities.user)} {attribute}",
         code="restore.not_superuser",
     )
@@ -279,7 +279,8 @@ def _check_owners(abilities: _Abilities, foreign: Collection[str], *, strict: bo
     if not foreign:
         return []
     text = (
-        f"what {', '.join(sorted(foreign))} owned will belong to {abilities.user}, which lacks their rights"
+        f"what {', '.join(sorted(foreign))} owned will belong to {abilities.user},"
+        " which lacks their privileges"
     )
     if strict and (grantable := sorted(set(foreign) - set(abilities.superusers))):
         raise Refused(

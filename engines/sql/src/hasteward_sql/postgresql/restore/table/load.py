@@ -155,7 +155,7 @@ class TableLoad:
     def _hint_for(self, message: str) -> str:
         """Return a hint if the error `message` is about a missing privilege or object, otherwise ""."""
         if self.role and is_privilege_error(message):
-            return "it was loaded by a role without rights; --as-superuser runs its functions as superuser"
+            return "it was loaded by an unprivileged role; --as-superuser runs its functions as superuser"
         if self.build.whole and sqlstate(message) in _UNDEFINED:
             return (
                 "its columns or its row security need that: create it first. --force leaves out such a policy"

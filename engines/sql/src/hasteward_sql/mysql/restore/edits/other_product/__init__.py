@@ -122,7 +122,7 @@ def _refuse_obstacles(server: Server, obstacles: Mapping[str, Sequence[str]]) ->
         return
     others = [f"--database {shlex.quote(schema)}" for schema in obstacles if not obstacles[schema]]
     refusal = Refused(
-        f"{server.flavour} cannot take these: {'; '.join(named)}",
+        f"{server.flavour} does not support these: {'; '.join(named)}",
         hint="change or drop them in the source, or in a restored copy of it, and back that up",
         code="restore.cannot_move",
     )

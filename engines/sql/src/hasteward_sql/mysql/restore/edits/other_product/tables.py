@@ -174,7 +174,7 @@ class TableConverter:
             )
         if " GENERATED ALWAYS AS (" in sql.code:
             self._spares[name] = f"hasteward_spare_{len(self._spares)}"
-            self.conversion.note("MySQL computes generated columns anew", f"{self._subject}.{name}")
+            self.conversion.note("MySQL recomputes generated columns", f"{self._subject}.{name}")
         elif default := _DEFAULT.fullmatch(sql.code):
             before, column_type, value, after = default.groups()
             if _needs_brackets(column_type, value):
