@@ -47,7 +47,7 @@ class _CheckedWriter:
         try:
             self._stream.write(data)
         except BrokenPipeError as error:
-            raise RunFailed("whoever read standard output has stopped", code="output.closed") from error
+            raise RunFailed("standard output was closed by its reader", code="output.closed") from error
         except OSError as error:
             raise _write_error(self._name, error) from error
 

@@ -29,7 +29,7 @@ def runs(cli: Any) -> tuple[str, str]:
 
 
 def test_without_kept_data_both_say_so(cli: Any) -> None:
-    assert cli("get", "kept", *CLUSTER).out == "No restore has kept anything.\n"
+    assert cli("get", "kept", *CLUSTER).out == "There are no pre-restore copies.\n"
     assert cli("discard", *CLUSTER).out == "There is nothing to discard.\n"
 
 
@@ -90,7 +90,7 @@ def test_the_list_names_the_next_commands(cli: Any) -> None:
         "old_blog  database blog     replaced    a1   ?    2.0 KiB",
         "The restore of my shop has not ended. Run it again, or if the data is whole:",
         "next: hasteward discard --mark 'my shop' -e toy -c box -n db",
-        "To take that restore back:",
+        "To undo that restore:",
         "next: hasteward undo b2 -e toy -c box -n db",
         "To free the space:",
         "next: hasteward discard -e toy -c box -n db",

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
     """Yield a table of the kept data, and the commands that remove it or resolve an unfinished restore."""
     if not data.kept:
-        yield "No restore has kept anything."
+        yield "There are no pre-restore copies."
         return
     yield from table(("NAME", "OF", "KIND", "RUN", "AGE", "SIZE"), [*map(_cells, data.kept)], right=("SIZE",))
     incomplete = [row for row in data.kept if row.kind is KeptKind.INCOMPLETE]
@@ -27,7 +27,7 @@ def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Ite
         yield paint.warn(f"The restore of {row.name} has not ended. Run it again, or if the data is whole:")
         yield f"next: {cluster.command('discard', '--mark', row.name)}"
         if row.run:  # without the run's id, `undo` might undo a later restore of other data
-            yield "To take that restore back:"
+            yield "To undo that restore:"
             yield f"next: {cluster.command('undo', row.run)}"
     if len(incomplete) < len(data.kept):
         yield "To free the space:"
@@ -55,5 +55,5 @@ def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> It
             yield f"{paint.warn('Skipped')} {skipped.name}: {skipped.reason}"
         if data.skipped:
             names = [skipped.name for skipped in data.skipped]
-            yield "Stop what uses it, and save what was written to it. To remove it all the same:"
+            yield "Stop what uses it, and save what was written to it. To remove it anyway:"
             yield f"next: {cluster.command('discard', *names, '--force')}"

@@ -20,7 +20,7 @@ def undo(data: UndoData, paint: Paint, *, has_triage: bool = True) -> Iterable[s
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     elif not data.run:
-        yield "There is nothing to undo: no repair is unfinished, and no replaced data is kept."
+        yield "There is nothing to undo: no repair is unfinished, and there is no pre-restore copy."
     else:
         yield f"{paint.good('Undone')}: all changes of run {data.run}"
         yield from (f"  {text}" for text in data.undone)

@@ -310,6 +310,6 @@ def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
     if damage and damage.packs:
         text = (
             f"a check has found damage in the repository on {damage.found:%Y-%m-%d}, and this snapshot"
-            " may need the damaged data too: `hasteward check` tells"
+            " may need the damaged data too: run `hasteward check`"
         )
         context.reporter.emit(Warned("repository.damaged", text))

@@ -213,7 +213,7 @@ class SnapshotSink:
         except RunFailed as error:
             if error.code != DAMAGED_PARENT:
                 raise
-            text = "so all files are read again; this one may need damaged data too: `hasteward check` tells"
+            text = "so all files are read again; this one may need damaged data too: run `hasteward check`"
             self._context.reporter.emit(Warned("repository.damaged", f"{error.message}, {text}"))
             self._abandon_tree()
             self._save_files(Walk(paths, exclude, parent=""))

@@ -373,7 +373,7 @@ class SizeCheck:
         # Suggest the narrowest pattern. There is none for the whole backup, whose name is "".
         culprit = inside[0].name if len(inside) == 1 else name
         if culprit:
-            hint += f"; if it always comes and goes, add --may-shrink {shlex.quote(glob.escape(culprit))}"
+            hint += f"; if its size normally varies, add --may-shrink {shlex.quote(glob.escape(culprit))}"
         event = Gap(SHRUNK, text, subject=name, database=name if is_database else "", hint=hint)
         gap = new_gap(event, self.earlier.tags, self.earlier.time, good.snapshot if good else None)
         return replace(gap, usual=usual)

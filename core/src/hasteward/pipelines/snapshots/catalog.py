@@ -214,7 +214,7 @@ def _warnings_about_latest(
         text += f"; so an older one is used: {describe_snapshot(snapshot, now)}"
         if len(selected.databases) != 1:
             text += (
-                ". ALL databases are that old in it; for the newer data of the others"
+                ". ALL databases are that old in that snapshot; for newer data of the others,"
                 f" ({describe_snapshot(flagged)}),"
                 " name them with --database"
             )

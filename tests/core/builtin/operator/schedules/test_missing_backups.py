@@ -228,7 +228,7 @@ def test_repositories_that_were_away_for_a_while_leave_nothing_to_accept() -> No
 
 def test_a_gap_names_the_annotation_instead_of_a_flag() -> None:
     site = Site()
-    hint = "if it always comes and goes, add --may-shrink crm"
+    hint = "if its size normally varies, add --may-shrink crm"
     gap = BackupGap("0cda14cb", SHRUNK, "crm", "database crm has shrunk", since=START, hint=hint)
     site.failing[BACKUP] = Fate(1, ExitCode.PARTIAL, facts={"gaps": json.loads(dumps([gap]))})
 

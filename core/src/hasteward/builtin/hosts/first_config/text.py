@@ -41,7 +41,7 @@ def _recovery_lines(data: RecoveryData, paint: Paint) -> Iterable[str]:
     if any(cluster.problem and cluster.restore for cluster in data.clusters):
         yield "Each server has to be installed and running before its restore."
     if data.lacks:
-        yield paint.warn("Not in the backups, and yours to put back:")
+        yield paint.warn("Not in the backups; put these back yourself:")
         yield from indented_hint("\n".join(data.lacks))
     if restorable := [cluster for cluster in data.clusters if cluster.restore]:
         yield paint.bold("No data is back yet. Restore it, with the applications stopped:")
@@ -49,7 +49,7 @@ def _recovery_lines(data: RecoveryData, paint: Paint) -> Iterable[str]:
         yield from (f"next: {command}" for command in (cluster.restore, *cluster.further_restores))
         yield from (f"  hint: {note}" for note in cluster.notes)
     if data.gone:
-        yield "Only when all data is back, let the backups go on:"
+        yield "Only when all data is back, resume the backups:"
         yield "next: hasteward timer install"
 
 
