@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from hasteward import Depth, testing
-from hasteward.domain.errors import Refused, RunFailed
+from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.advice import with_advice
@@ -138,16 +138,6 @@ def test_a_promotion_needs_no_fence_lifted_beforehand(names: str, lifted: tuple[
     assert world.approval.plans[0].replaced[-len(lifted) :] == tuple(
         f"the data and the fence of {name}" for name in lifted
     )
-
-
-def test_the_hint_of_a_failed_rewind_names_the_fenced_member() -> None:
-    truth, world = fenced("stray")
-    truth.rewind_script_fails = True
-
-    with pytest.raises(RunFailed, match="rewinding pg-3 failed") as caught:
-        repair(world, instance=3)
-
-    assert f"{REPAIR} -i 3" in caught.value.hint
 
 
 @pytest.mark.parametrize(

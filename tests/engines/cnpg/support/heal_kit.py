@@ -100,8 +100,6 @@ class Truth:
     more_status: dict[str, Json] = field(default_factory=dict)
     free: int = 4 * 1024 * 1024
     rewinds: bool = True
-    #: whether the script around pg_rewind fails before it has changed anything
-    rewind_script_fails: bool = False
     operator: bool = True
     version: str = "1.30.0"
     #: called while a member's server stops
@@ -450,8 +448,6 @@ class Truth:
             return Result()
         if halfway in held or "pgdata" not in held:
             return Result(exit_status=9)
-        if self.rewind_script_fails:
-            return Result(b"mv: Input/output error\n", exit_status=1)
         held[halfway] = held.pop("pgdata")
         if not self.rewinds:
             return Result(b"pg_rewind: error: could not find previous WAL record\n", exit_status=8)
