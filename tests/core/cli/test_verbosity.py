@@ -49,6 +49,12 @@ def test_a_failure_names_its_step(cli: Any, there: Flags, flags: Flags) -> None:
     assert "backup stopped at step: dump\nerror: it broke\n  next: hasteward doctor" in done.err
 
 
+def test_verbose_names_the_code_of_an_error(cli: Any, there: Flags) -> None:
+    cli.toy.trouble = RunFailed("it broke")
+
+    assert "error code: run.failed\nerror: it broke" in cli("backup", *there, "--verbose").err
+
+
 def test_a_quiet_backup_prints_only_problems(cli: Any, there: Flags) -> None:
     warned = cli("backup", *there, "--quiet")
     cli.toy.events = ()

@@ -39,8 +39,8 @@ Look up an [exit status](#exit-statuses), an [error](#errors), a [gap](#gaps) in
 a [warning](#warnings), an [alert](#status-and-alerts) or a [finding](#findings) of triage.
 Codes are stable, so scripts can rely on them.
 
-The text output shows the message of an error or warning, but not its code. To see the code, add
-`--output json` and read `errors[].code` or `warnings[].code`. The file of `--report` has the codes too, and
+With `--verbose`, a command that fails prints the code of its error. With `--output json`, the codes are in
+the fields `errors[].code` and `warnings[].code`. The file of `--report` has the codes too, and
 hooks get the error's code in `HASTEWARD_ERROR`. Triage prints the code of each finding in square brackets.
 
 ## Exit statuses

@@ -267,12 +267,14 @@ def _command_name(arguments: Sequence[str]) -> str:
 
 
 def _print_error(console: Console, error: HastewardError) -> None:
-    """Print an error with its hint; with ``--verbose``, also the traceback of an internal error."""
+    """Print an error with its hint; with ``--verbose``, also its code, and the traceback of an internal error."""
     hint = error.hint
     cause = error.__cause__
     if error.code == "internal" and console.verbose and cause:
         console.note("".join(traceback.format_exception(cause)).splitlines())
         hint = "report this"
+    if console.verbose:
+        console.note(f"error code: {error.code}")
     console.error(error.message, hint)
 
 
