@@ -26,7 +26,7 @@ exclude_patterns = [".*", "**/.*", "dist"]
 html_theme = "furo"
 html_title = f"{project} {release}"
 html_copy_source = html_show_copyright = html_use_index = False
-html_search_scorer = "scorer.js"
+html_search_scorer = str(Path(__file__).with_name("scorer.js"))
 
 #: The lists of these pages are the navigation.
 CONTENTS_PAGES = (root_doc, "docs/developers/README")
