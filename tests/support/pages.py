@@ -51,7 +51,7 @@ def steps(page: str) -> Iterator[Step]:
 def documented_grants(database: str, purpose: str) -> str:
     """Return the SQL block of a database's page that begins with the comment `purpose`."""
     page = (Path(__file__).parents[2] / "docs" / "databases" / f"{database}.md").read_text(encoding="utf-8")
-    (block,) = re.findall(rf"^```sql\n-- {purpose}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+    (block,) = re.findall(rf"^```(?:my)?sql\n-- {purpose}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     return str(block)
 
 
