@@ -235,5 +235,7 @@ COMMAND = Command(
         "restic_password_file",
         "database",
         "dry_run",
+        "quiet",
+        "verbose",
     ),
 )

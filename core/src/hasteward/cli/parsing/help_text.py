@@ -39,6 +39,7 @@ def commands(formatter: Any, specs: Iterable[CommandSpec], clashes: Iterable[Bro
     formatter.write_text(
         "`hasteward COMMAND --help` shows a command's main options, with examples. A flag overrides the"
         " environment, which overrides the configuration file. `hasteward config show` prints the result."
+        " With --quiet, a run prints only problems. With --verbose, it prints every step."
     )
     for clash in clashes:
         formatter.write_text(f"warning: plugin {clash.name}: {clash.reason}")

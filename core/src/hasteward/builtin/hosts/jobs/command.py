@@ -41,5 +41,5 @@ COMMAND = Command(
     metrics="hasteward.builtin.hosts.jobs.text:metrics",
     examples=("hasteward run backup prune --dry-run", "hasteward run --due --quiet"),
     may_idle=True,
-    essential=("due", "failed", "quiet", "parallel", "dry_run", "config"),
+    essential=("due", "failed", "quiet", "parallel", "dry_run", "config", "quiet", "verbose"),
 )
