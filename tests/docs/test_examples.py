@@ -38,9 +38,10 @@ def test_every_configuration_of_a_page_is_understood(page: str, tmp_path: Path) 
 def test_jobs_of_a_page_are_understood(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     shown = [block for blocks in PAGES.values() for block in blocks if "[jobs." in block]
     monkeypatch.setenv("HASTEWARD_CONFIG", str(tmp_path / "config.toml"))
+    (tmp_path / "s3-credentials").write_text("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key\n")
 
     for block in shown:
-        (tmp_path / "config.toml").write_text(block)
+        (tmp_path / "config.toml").write_text(block.replace("/etc/hasteward", str(tmp_path)))
         settings = resolve(CATALOG.settings_of("run"), {}, os.environ, BY_NAME)
         file = Jobs(session := Session("run", settings, arguments={}))
         entries = [file.make_runnable(one, session, by_schedule=True) for one in file.planned()]

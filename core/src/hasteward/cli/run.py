@@ -273,7 +273,7 @@ def _print_error(console: Console, error: HastewardError) -> None:
     if error.code == "internal" and console.verbose and cause:
         console.note("".join(traceback.format_exception(cause)).splitlines())
         hint = "report this"
-    if console.verbose:
+    if console.verbose and not console.structured:
         console.note(f"error code: {error.code}")
     console.error(error.message, hint)
 

@@ -208,7 +208,7 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "hasteward loads the backup next to the live data, checks it, and only then swaps it in. `hasteward"
+    "A restore loads the backup next to the live data, checks it, and only then swaps it in. `hasteward"
     " undo` brings back the replaced data.",
     settings=(
         SNAPSHOT,
