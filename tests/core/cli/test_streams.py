@@ -19,6 +19,7 @@ from command_lines import COMMANDS, OF_REAL_REPOSITORIES, typed
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.event_printer import EventPrinter
+from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, format_progress
 from hasteward.cli.render.schema import schema, with_schema
 from hasteward.domain.errors import RunFailed
@@ -166,14 +167,14 @@ def test_a_message_does_not_distort_the_speed() -> None:
         meter.close()
         clock.sleep(10)
 
-    assert lines == ["dump: 100 B, 10 B/s, 10.0 s", "dump: 200 B, 10 B/s, 20.0 s"]
+    assert lines == ["dump: 100 B read, 10 B/s, 10.0 s", "dump: 200 B read, 10 B/s, 20.0 s"]
 
 
 def test_an_estimate_that_was_exceeded_is_not_shown() -> None:
     assert (
         format_progress(Progress("dump", 5, 4), 5.0)
         == format_progress(Progress("dump", 5), 5.0)
-        == "5 B, 1 B/s, 5.0 s"
+        == "5 B read, 1 B/s, 5.0 s"
     )
 
 
@@ -260,8 +261,57 @@ def test_progress_on_a_terminal_is_live_and_removed_at_the_end(tmp_path: Path) -
     assert code == 0, seen
     assert out == "answer\n"
     assert "4.0 GiB of about 8.0 GiB" in seen
-    assert "dump: 3.0 GiB, " in seen, "the size on disk is not the total of a dump"
+    assert "dump: 3.0 GiB read, " in seen, "the size on disk is not the total of a dump"
     assert "warning:" in seen
+
+
+WAIT = """
+import termios, time
+from datetime import datetime
+from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.event_printer import EventPrinter
+console = Console(OutputMode.HUMAN)
+printer = EventPrinter(console, "backup", "", now=datetime.now, monotonic=lambda: time.monotonic() * 100)
+printer.start_heartbeat()
+printer.show_activity("opening the repository")
+time.sleep(1)
+modes = termios.tcgetattr(0)
+modes[3] &= ~termios.ECHO
+termios.tcsetattr(0, termios.TCSANOW, modes)
+printer.show_activity("asking for a password")
+time.sleep(0.5)
+printer.close()
+"""
+
+
+def test_a_terminal_shows_a_wait_but_not_over_a_password_question(tmp_path: Path) -> None:
+    code, _, seen = in_a_terminal(WAIT, tmp_path)
+
+    assert code == 0, seen
+    assert "backup: opening the repository, " in seen
+    assert "asking" not in seen
+
+
+def test_a_pipe_gets_a_line_after_30_silent_seconds_then_one_a_minute(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    clock, console = VirtualClock(), Console(OutputMode.HUMAN)
+    meter = LineMeter(console.note, clock.monotonic)
+    heartbeat = Heartbeat(console, meter, "backup", clock.monotonic)
+    meter.update(Progress("dump", 900))
+    heartbeat.follow(Progress("dump", 900))
+    for second in range(171):
+        if second == 140:
+            console.note("a message")
+        heartbeat.beat()
+        clock.sleep(1)
+
+    assert capsys.readouterr().err.splitlines() == [
+        "dump: 900 B read, 30 B/s, 30.0 s, unchanged for 30.0 s",
+        "dump: 900 B read, 10 B/s, 1 min 30 s, unchanged for 1 min 30 s",
+        "a message",
+        "dump: 900 B read, 5 B/s, 2 min 50 s, unchanged for 2 min 50 s",
+    ]
 
 
 @pytest.mark.parametrize(("typed", "answer"), [(b"yes\n", "True"), (b"y\n", "gate.yes"), (b"\n", "gate.yes")])

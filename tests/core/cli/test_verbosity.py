@@ -25,6 +25,14 @@ def test_a_backup_prints_warnings_a_summary_and_how_to_restore(cli: Any, there: 
     assert done.err == WARNING
 
 
+def test_a_quiet_doctor_leaves_out_the_passed_checks(cli: Any, there: Flags) -> None:
+    lines = cli("doctor", *there).out.splitlines()
+    others = [line for line in lines if not line.startswith("ok ")]
+
+    assert others != lines
+    assert cli("doctor", *there, "-q").out.splitlines() == others
+
+
 def test_a_step_that_is_not_routine_is_printed(cli: Any, there: Flags) -> None:
     cli.toy.events = (StepDone("dump", "waiting for a migration"),)
 

@@ -235,6 +235,8 @@ class Execution:
         repository = self.world.repository(request, secret)
 
         def retrying(reason: str) -> None:
+            if self.command == "init" and beside is None and "bucket does not exist" in reason:
+                return  # `init` creates the bucket; only its source is opened `beside` another repository
             # restic retries until the stall timeout, and the user should know why it takes so long
             text = "the repository does not answer, restic is retrying"
             self.warn("repository.retrying", f"{text} (for up to {request.stall_seconds:g} s): {reason}")
@@ -259,7 +261,12 @@ class Execution:
 
     def launcher(self, request: RepositoryRequest) -> Launcher:
         """Open the repository, check that its id is the pinned id, and return its restic launcher."""
-        return launcher_of(self.repository(request))
+        repository = self.repository(request)
+        self.recorder.show_activity("opening the repository")
+        try:
+            return launcher_of(repository)
+        finally:
+            self.recorder.show_activity("")
 
     def secret(self, password: Password, access: Access) -> Secret:
         """Read a password, and hide it in all output from now on. Raises InvalidInput, RunFailed and the Api*
@@ -378,6 +385,10 @@ class Execution:
 
     # -- observers and report ------------------------------------------------------------------------------
 
+    def elapsed(self) -> float:
+        """Return the seconds since the run has begun."""
+        return self.clock.monotonic() - self._begun_monotonic
+
     def warn(self, code: str, text: str) -> None:
         """Emit a warning, unless it was emitted before: a run that polls would repeat it."""
         if (code, text) not in self._warned:
@@ -494,7 +505,7 @@ class Execution:
             if self._observers is not None:
                 outcome = RunOutcome(
                     status=finished.status,
-                    seconds=self.clock.monotonic() - self._begun_monotonic,
+                    seconds=self.elapsed(),
                     error=error.code if error else "",
                     message=error.message if error else "",
                     report=finished.report(),

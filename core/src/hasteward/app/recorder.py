@@ -85,6 +85,9 @@ class Recorder:
     def detail(self, text: str) -> None:
         """Show a detail to users who want to know more. It is not part of the report."""
 
+    def show_activity(self, text: str) -> None:
+        """Name what the run is doing until its next phase; "" if that is unknown. This is not an event."""
+
     def show_failed_step(self, subject: str, step: str) -> None:
         """Show in which `step` a command or job has failed, if steps are hidden. This is not an event."""
 

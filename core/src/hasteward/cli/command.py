@@ -162,6 +162,8 @@ class Command:
     usage_hint: str = ""
     #: ``--cluster`` only filters its result, so no other setting is inferred from the cluster
     cluster_is_filter: bool = False
+    #: False if silence is normal, as for a server or a dialogue; only built-in commands show their waits
+    shows_waits: bool = True
 
     @property
     def about_cluster(self) -> bool:

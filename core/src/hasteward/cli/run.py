@@ -74,6 +74,9 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
         answers.append(_execute(command))
         return answers[0].data, answers[0].exit_code
 
+    # The heartbeat runs in real time, which the clock of a given `world` need not follow.
+    if world is None and _shows_waits(asked, settings):
+        session.journal.start_heartbeat()
     finished = session.execution.start(
         act, prepare=prepare, may_idle=asked.verb.may_idle, observed=asked.verb.observed
     )
@@ -84,6 +87,16 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
         session, finished, finished.error, again_with=partial(repeat_command, asked.command_words(), settings)
     )
     return status
+
+
+def _shows_waits(asked: Invocation, settings: Settings) -> bool:
+    """Return whether to show what a silent command is doing. A plugin's command may use the terminal."""
+    is_built_in = built_in().command(asked.command) is not None
+    return is_built_in and asked.verb.shows_waits and not _is_watching(settings)
+
+
+def _is_watching(settings: Settings) -> bool:
+    return "watch" in settings and settings.flag("watch")
 
 
 def typed_settings(asked: Invocation, environ: Mapping[str, str]) -> Settings:
@@ -160,10 +173,12 @@ def _execute(command: TypedCommand) -> Answer:
     work = command.asked.verb.run(session)
     if not isinstance(work, Work):
         return work
-    if "watch" in session.settings and session.settings.flag("watch"):
+    if _is_watching(session.settings):
         from hasteward.cli.watch import watch_request
 
         return watch_request(session, work)
+    if work.to_stderr and sys.stdout.isatty():
+        session.journal.close()  # the heartbeat would draw into the data
     # A Job's log keeps every step, because a killed pod leaves nothing else.
     if not (session.console.verbose or is_kubernetes_job()):
         session.journal.verbosity = work.verbosity
@@ -267,7 +282,7 @@ def _command_name(arguments: Sequence[str]) -> str:
 
 
 def _print_error(console: Console, error: HastewardError) -> None:
-    """Print an error with its hint; with ``--verbose``, also its code, and the traceback of an internal error."""
+    """Print an error with its hint. ``--verbose`` adds its code, and an internal error's traceback."""
     hint = error.hint
     cause = error.__cause__
     if error.code == "internal" and console.verbose and cause:

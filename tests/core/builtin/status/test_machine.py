@@ -217,6 +217,19 @@ def test_a_cluster_without_a_job_is_listed_and_is_no_alarm(server: Server) -> No
     ]
 
 
+def test_the_last_backup_of_an_unscheduled_cluster_is_shown(server: Server) -> None:
+    server.file.write_text(FILE.partition("[jobs")[0])
+    server.stores.clear()
+    assert server("backup", "-c", "box").code == 0
+
+    done = server("get", "status", "-c", "box", "--published")
+
+    header, row, *_ = done.out.splitlines()
+    assert done.code == 0
+    assert "unscheduled" in row
+    assert row[header.index("LAST BACKUP")].isdigit()
+
+
 def test_a_job_that_cannot_be_read_is_a_reason(server: Server) -> None:
     server.file.write_text(f"{FILE}[jobs.bakcup]")
 

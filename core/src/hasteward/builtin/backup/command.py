@@ -172,9 +172,11 @@ def _work(inputs: Inputs) -> Work:
             hint=f"omit {selection_flags[0]}",
             code="setting.conflict",
         )
+    # The run of a job includes other jobs.
+    text = partial(backup, elapsed=None if inputs.job else inputs.execution.elapsed)
     if is_dump:
         request = _dump_request(inputs, cluster, instance)
-        text = partial(backup, members=inputs.has_triage(cluster), verbose=is_verbose(inputs.settings))
+        text = partial(text, members=inputs.has_triage(cluster), verbose=is_verbose(inputs.settings))
         return Work(_add_hooks(request, inputs), text, verbosity=Verbosity.BRIEF, is_all_well=has_no_open_gap)
     if instance is not None:
         raise InvalidInput(
@@ -184,7 +186,7 @@ def _work(inputs: Inputs) -> Work:
         )
     return Work(
         _add_hooks(NativeBackupRequest(cluster), inputs),
-        backup,
+        text,
         verbosity=Verbosity.BRIEF,
         is_all_well=has_no_open_gap,
     )

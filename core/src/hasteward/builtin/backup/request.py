@@ -205,6 +205,7 @@ class BackupRequest:
         if not run.dry_run:
             # Remove the scratch servers of killed restore tests here, because no other test may follow.
             remove_abandoned_folders(context)
+        run.recorder.show_activity(f"waiting for {cluster.name} to answer")
         pipeline = backup if self.instance is None else save_member
         result = pipeline(engine, context, cluster, repository, options)
         if not result.dry_run:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.cli.common_text import dry_run, facts, flags
@@ -17,12 +18,22 @@ if TYPE_CHECKING:
     from hasteward.builtin.backup.request import BackupData, NativeData
 
 
-def backup(data: BackupData, paint: Paint, *, members: bool = True, verbose: bool = False) -> Iterable[str]:
+def backup(
+    data: BackupData,
+    paint: Paint,
+    *,
+    members: bool = True,
+    verbose: bool = False,
+    elapsed: Callable[[], float] | None = None,
+) -> Iterable[str]:
     """Yield the new snapshot, the command that restores it, and its gaps.
 
     `members` is False for a source without members, such as a single server or a directory. `verbose` adds
-    the snapshot's path and how it was proven.
+    the snapshot's path and how it was proven. `elapsed` returns the duration of the whole command, which is
+    then shown instead of the dump's.
     """
+    if elapsed:
+        data = replace(data, seconds=elapsed())
     if data.dry_run:
         yield from dry_run(data.plan, paint)
         return

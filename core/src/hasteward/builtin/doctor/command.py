@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, REPOSITORY, VIA
+from hasteward.cli.shared.output import is_quiet
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 
 if TYPE_CHECKING:
@@ -81,6 +83,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.cli.notifications.probe import REMEDY, notify_problems
     from hasteward.config.resolve import Origin
 
+    text = partial(doctor, quiet=is_quiet(inputs.settings))
     inputs.warn_of_unread_file()
     repository = _repository(inputs)
     name = inputs.settings.text("cluster")
@@ -95,7 +98,7 @@ def _work(inputs: Inputs) -> Work:
             DoctorRequest(
                 repository=repository, clusters=clusters, kubernetes=False, uncovered=uncovered, notify=notify
             ),
-            doctor,
+            text,
         )
     # Without -c, every [clusters.NAME] table is checked. Those with `via` are outside Kubernetes.
     tables = [] if name else list(cluster_tables(file, inputs.execution).values())
@@ -113,7 +116,7 @@ def _work(inputs: Inputs) -> Work:
             message = f"where does {name} run?"
             hint = "for this host give --via '', or write via = \"\""
         unknown = (InvalidInput(message, hint=hint),)
-        return Work(DoctorRequest(repository=repository, unreachable=unknown, kubernetes=False), doctor)
+        return Work(DoctorRequest(repository=repository, unreachable=unknown, kubernetes=False), text)
     has_kubernetes_cluster = bool(name) or len(inputs_by_table) > len(on_hosts)
     request = DoctorRequest(
         access=inputs.access,
@@ -130,7 +133,7 @@ def _work(inputs: Inputs) -> Work:
         repositories={host.cluster: _repository(inputs, table) for table, host in on_hosts.items()},
         repository_is_assumed=repository is None,
     )
-    return Work(request, doctor)
+    return Work(request, text)
 
 
 COMMAND = Command(

@@ -12,8 +12,11 @@ if TYPE_CHECKING:
     from hasteward.builtin.doctor.request import CheckData, DoctorData
 
 
-def doctor(data: DoctorData, paint: Paint) -> Iterable[str]:
-    """Yield one line per check, with the next command below each problem, and a summary."""
+def doctor(data: DoctorData, paint: Paint, *, quiet: bool = False) -> Iterable[str]:
+    """Yield one line per check, with the next command below each problem, and a summary.
+
+    `quiet` leaves out the checks that have passed.
+    """
     colours: dict[str, Callable[[str], str]] = {
         "ok": paint.good,
         "problem": paint.bad,
@@ -22,6 +25,8 @@ def doctor(data: DoctorData, paint: Paint) -> Iterable[str]:
     }
     name_width = max(len(check.name) for check in data.checks)
     for check in data.checks:
+        if quiet and check.state == "ok":
+            continue
         state = colours[check.state](f"{check.state:<7}")
         yield f"{state}  {check.name:<{name_width}}  {check.text}"
         for hint in check.next.splitlines():

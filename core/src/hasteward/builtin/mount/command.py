@@ -41,4 +41,5 @@ COMMAND = Command(
         "hasteward mount /mnt/backups --backups-path /backups",
         "hasteward mount /mnt/backups --backups-path offsite",
     ),
+    shows_waits=False,
 )

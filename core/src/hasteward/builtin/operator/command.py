@@ -179,4 +179,5 @@ COMMAND = Command(
     examples=("hasteward serve -A", "hasteward serve -n db --inside"),
     ignores=HARMLESS_FLAGS,
     essential=("namespace", "all_namespaces", "inside", "job_namespace", "image", "runs", "metrics_port"),
+    shows_waits=False,
 )

@@ -9,8 +9,10 @@ from dataclasses import replace
 
 from hasteward.app.output.results import ClusterData
 from hasteward.builtin.fleet.contents import Listings, RepositoryContents, contents_of
+from hasteward.builtin.fleet.results import FleetClusterData
 from hasteward.builtin.fleet.settings import repositories_of, stall_seconds
 from hasteward.builtin.repositories.command import configured_repositories
+from hasteward.builtin.status.results import ClusterStatusData
 from hasteward.builtin.verify.archive_failures import failure_on_machine
 from hasteward.cli.diagnostics.explanations import no_cluster
 from hasteward.cli.inference.clusters import cluster_inputs, named_clusters
@@ -44,6 +46,7 @@ class LocalMachine:
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
+        self._summaries: dict[ClusterData, list[FleetClusterData]] = {}
         self.named: dict[str, ClusterRequest] = {}
         try:
             self._read_named_clusters(inputs)
@@ -104,13 +107,23 @@ class LocalMachine:
         all_repositories_count = is_host and not self._used_by_plugins
         for contents in self._repositories():
             names = [name for name in contents.backups if name in ours or _is_scheduled_here(contents, name)]
-            from_backups = [self._fleet.cluster(contents, name, now).evidence for name in names]
+            rows = [self._fleet.cluster(contents, name, now) for name in names]
+            for row in rows:
+                self._summaries.setdefault(row.data.cluster, []).append(row.data)
+            from_backups = [row.evidence for row in rows]
             evidence += self._without_job_schedules(from_backups)
             if names or contents.name in self._used_by_plugins or all_repositories_count:
                 evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
                 self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
+
+    def with_last_backup(self, row: ClusterStatusData) -> ClusterStatusData:
+        """Add the times of the cluster's newest backups, from the repositories that `evidence` has read."""
+        summaries = self._summaries.get(row.cluster, ())
+        proven = [summary.last_proven for summary in summaries if summary.last_proven]
+        verified = [summary.last_verified for summary in summaries if summary.last_verified]
+        return replace(row, last_backup=max(proven, default=None), last_verified=max(verified, default=None))
 
     def explain(self, error: HastewardError) -> None:
         """Change the `error` "no kubeconfig" into "no cluster found", if the user has not asked for

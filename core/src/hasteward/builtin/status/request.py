@@ -124,13 +124,13 @@ class StatusRequest:
             data = StatusData(clusters=(), unlisted=unlisted, time=run.clock.now())
         rows = self._add_named_clusters(run, data.clusters, named)
         evidence += _interrupted_repairs_of_named(run, rows, named)
-        return _complete_status(replace(data, clusters=rows), evidence)
+        return _complete_status(replace(data, clusters=rows), evidence, machine)
 
     def of_machine(self, run: Execution, machine: LocalMachine) -> StatusData:
         """Judge this machine and its named clusters, without listing the clusters of Kubernetes."""
         rows = self._add_named_clusters(run, (), machine.named)
         evidence = [*machine.evidence(None), *_interrupted_repairs_of_named(run, rows, machine.named)]
-        return _complete_status(StatusData(rows, (), run.clock.now()), evidence)
+        return _complete_status(StatusData(rows, (), run.clock.now()), evidence, machine)
 
     def _survey_kubernetes(
         self, run: Execution, machine: LocalMachine | None
@@ -293,7 +293,9 @@ def _coverage_evidence(cluster: FoundCluster, policy: ClusterPolicyData | None) 
     return Evidence(cluster.cluster, (fact,))
 
 
-def _complete_status(data: StatusData, evidence: Sequence[Evidence]) -> StatusData:
+def _complete_status(
+    data: StatusData, evidence: Sequence[Evidence], machine: LocalMachine | None
+) -> StatusData:
     """Complete the result from the evidence.
 
     This adds the reasons for attention, what no backup covers, the times of jobs, and a row for each cluster
@@ -312,6 +314,8 @@ def _complete_status(data: StatusData, evidence: Sequence[Evidence]) -> StatusDa
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
         evidence.append(Evidence(cluster, tuple(facts)))
         rows.append(replace(row, policy=row.policy or scheduled.get(cluster)))
+    if machine:
+        rows = [machine.with_last_backup(row) for row in rows]
     evidence += [_unlisted_evidence(engine) for engine in data.unlisted if engine.asked]
     rows.sort(key=lambda row: (row.cluster.namespace, row.cluster.name, row.cluster.engine))
     return replace(

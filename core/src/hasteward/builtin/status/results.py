@@ -23,7 +23,8 @@ class ClusterStatusData(Result):
     backups that a job or a crontab makes, it has the times and no name. `table` is the name that the
     configuration file or a plugin gives the cluster. It is not `reachable` if only its backups are known.
     `kind` is what people call it, such as PostgreSQL. `failoverOff` is set if triage has found the database's
-    operator paused.
+    operator paused. `lastBackup` and `lastVerified` are the times of the newest good backup and the newest
+    verified backup in this machine's repositories, scheduled or not.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -42,6 +43,8 @@ class ClusterStatusData(Result):
     reachable: bool = True
     kind: str = ""
     failover_off: bool = False
+    last_backup: datetime | None = None
+    last_verified: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,7 +83,7 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
     # The reasons are sorted worst first, so in reverse the worst is stored last.
     worst_reasons = {reason.cluster: reason for reason in reversed(data.reasons)}
     shows_members = not all(_is_only_backed_up(row) for row in data.clusters)
-    shows_schedule = wide or any(row.policy for row in data.clusters)
+    shows_schedule = wide or any(row.policy or row.last_backup for row in data.clusters)
     header = list(_HEADER)
     if shows_members:
         header += _MEMBER_HEADER
@@ -98,7 +98,7 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
         if shows_members:
             cells += _member_cells(row)
         if shows_schedule:
-            cells += _schedule_cells(row.policy, data.time, wide=wide)
+            cells += _schedule_cells(row, data.time, wide=wide)
         if wide:
             cells += _policy_cells(row.policy)
         rows.append((*cells, reason))
@@ -225,10 +225,12 @@ def _member_cells(row: ClusterStatusData) -> tuple[str, str]:
     return count, ", ".join(row.primaries) or "-"
 
 
-def _schedule_cells(policy: ClusterPolicyData | None, now: datetime, *, wide: bool) -> tuple[str, str, str]:
+def _schedule_cells(row: ClusterStatusData, now: datetime, *, wide: bool) -> tuple[str, str, str]:
     """Return the cells LAST BACKUP, VERIFIED and NEXT RUN."""
+    policy = row.policy
     if policy is None:
-        return "-", "-", "-"
+        last_backup = _last_run_cell(row.last_backup, None, now, wide=wide)
+        return last_backup, _last_run_cell(row.last_verified, None, now, wide=wide), "-"
     return (
         _last_run_cell(policy.last_backup, policy.last_native_backup, now, wide=wide),
         _last_run_cell(policy.last_verified, policy.last_native_verified, now, wide=wide),

@@ -52,6 +52,19 @@ def _uses_colour(stream: TextIO, environ: Mapping[str, str], *, wanted: bool) ->
     return wanted and environ.get("TERM") != "dumb" and stream.isatty()
 
 
+def _is_terminal_taken(stream: TextIO) -> bool:
+    """Return whether echo is off, as for a password, or another process group is in the foreground."""
+    if sys.platform == "win32":
+        return False
+    import termios
+
+    try:
+        local_modes = termios.tcgetattr(stream)[3]
+        return not local_modes & termios.ECHO or os.tcgetpgrp(stream.fileno()) != os.getpgrp()
+    except (OSError, termios.error):
+        return False  # it is not our controlling terminal
+
+
 @dataclass(frozen=True, slots=True)
 class Log:
     """The fields that all entries of the structured log share, and the clock."""
@@ -75,6 +88,9 @@ class Console:
         self.complete: Callable[[str], str] = lambda command: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
+        #: how many messages were printed as text on standard error
+        self.note_count = 0
+        self._is_asking = False
         self._out = sys.stdout
         self._err = sys.stderr
         self.paint = Paint(_uses_colour(self._out, os.environ, wanted=color))
@@ -94,6 +110,11 @@ class Console:
     def live(self) -> bool:
         """Whether standard error is a terminal that can redraw a line."""
         return self._err.isatty() and os.environ.get("TERM") != "dumb" and not self.structured
+
+    @property
+    def is_prompting(self) -> bool:
+        """Whether we or another program, such as ssh or gpg, may be waiting for the user to type."""
+        return self._is_asking or (self._err.isatty() and _is_terminal_taken(self._err))
 
     @property
     def structured(self) -> bool:
@@ -154,6 +175,7 @@ class Console:
         text = "".join(self._clean(line, self.paint_notes) + "\n" for line in fitted)
         # if standard error is closed, there is nowhere to report it
         with self._lock, contextlib.suppress(OSError):
+            self.note_count += 1
             self._err.write(text)
             self._err.flush()
 
@@ -194,9 +216,13 @@ class Console:
 
     def ask(self, question: str) -> str:
         """Ask on standard error, and return the line that was typed."""
-        self._err.write(question)
-        self._err.flush()
-        return sys.stdin.readline().strip()
+        self._is_asking = True
+        try:
+            self._err.write(question)
+            self._err.flush()
+            return sys.stdin.readline().strip()
+        finally:
+            self._is_asking = False
 
 
 def complete_line(line: str, complete: Callable[[str], str]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import threading
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
@@ -14,12 +15,14 @@ from hasteward.app.recorder import Recorder
 from hasteward.cli import common_text
 from hasteward.cli.command import Verbosity
 from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
 
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
+_BEAT_SECONDS = 0.2
 #: The only warnings that ``run --quiet`` prints; its result shows the open gaps. The timer runs that command,
 #: and cron would mail the other warnings, such as an accepted gap, every time.
 _SHOWN_BY_TIMER = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
@@ -51,6 +54,8 @@ class EventPrinter(Recorder):
         self._last_progress: tuple[str, float] = ("", 0.0)
         live = console.live
         self._meter: Meter = LiveMeter(console, monotonic) if live else LineMeter(console.note, monotonic)
+        self._heartbeat = Heartbeat(console, self._meter, command, monotonic)
+        self._closed = threading.Event()
         #: the text with which each phase has started last; phases can be nested
         self._started: dict[str, str] = {}
         self._previous: Event | None = None
@@ -72,8 +77,32 @@ class EventPrinter(Recorder):
                 self._console.log("warning" if isinstance(event, Warned) else "info", line)
         elif not self._is_routine(event):
             self._print_text(event)
-        elif isinstance(event, PhaseStarted):
-            self._meter.announce(event)
+        else:
+            self._heartbeat.follow(event)
+            if isinstance(event, PhaseStarted):
+                self._meter.announce(event)
+
+    def show_activity(self, text: str) -> None:
+        """Name what the run is doing, in case it takes long."""
+        with self._lock:
+            self._heartbeat.set_activity(text)
+
+    def start_heartbeat(self) -> None:
+        """Until `close`, show what a silent run is doing. Applies only to text without ``--quiet``."""
+        if self._console.mode is OutputMode.HUMAN and not (self.quiet or self._console.structured):
+            threading.Thread(target=self._beat_until_closed, name="heartbeat", daemon=True).start()
+
+    def _beat_until_closed(self) -> None:
+        while not self._closed.wait(_BEAT_SECONDS):
+            with self._lock, contextlib.suppress(OSError, ValueError):
+                if not self._closed.is_set():
+                    self._heartbeat.beat()
+
+    def _note(self, text: str) -> None:
+        """Print a message that is not an event, in place of the progress line."""
+        with self._lock, contextlib.suppress(OSError, ValueError):
+            self._meter.close()
+            self._console.note(text)
 
     def _needs_attention(self, event: Event) -> bool:
         """Return whether the event is printed even with ``--quiet``."""
@@ -98,8 +127,7 @@ class EventPrinter(Recorder):
         if self._console.mode is OutputMode.JSONL or self._console.structured:
             return
         if step and (self.quiet or self.verbosity is not Verbosity.ALL_STEPS):
-            self.close()
-            self._console.note(f"{subject} stopped at step: {step}")
+            self._note(f"{subject} stopped at step: {step}")
 
     def hide(self, secret: str) -> None:
         """Hide a secret in all output."""
@@ -114,15 +142,19 @@ class EventPrinter(Recorder):
         return self._console.advice(hint)
 
     def close(self) -> None:
-        """Remove the progress line before the answer or an error is printed."""
+        """Stop the heartbeat and remove the progress line, before the answer or an error is printed."""
+        self._closed.set()
         with self._lock, contextlib.suppress(OSError, ValueError):
             self._meter.close()
 
     def _print_text(self, event: Event) -> None:
         """Print an event for people, on standard error."""
         if isinstance(event, Progress):
-            self._meter.update(replace(event, about=stream_total(event.phase, event.about)))
+            event = replace(event, about=stream_total(event.phase, event.about))
+            self._heartbeat.follow(event)
+            self._meter.update(event)
             return
+        self._heartbeat.follow(event)
         self._meter.close()
         previous = self._previous
         self._previous = event
@@ -156,7 +188,7 @@ class EventPrinter(Recorder):
         if self._console.verbose and self._console.structured:
             self._console.debug(text)
         elif self._console.verbose and self._console.mode is not OutputMode.JSONL:
-            self._console.note(f"{self._elapsed()}{text}")
+            self._note(f"{self._elapsed()}{text}")
 
     def _elapsed(self) -> str:
         """Return the seconds since the start as a prefix for a line; "" without ``--verbose``."""

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from hasteward.cli.render.console import Console
 
 _EVERY_SECONDS = 10.0
+_REDRAW_SECONDS = 0.1
 #: before so much time and work, a phase has mostly waited for its start, and its speed predicts nothing
 _BASIS_SECONDS = 5.0
 _BASIS_SHARE = 0.05
@@ -23,6 +24,9 @@ _BASIS_SHARE = 0.05
 
 class Meter(Protocol):
     """Shows the progress of one phase after the other."""
+
+    #: when the current transfer has begun
+    begun: float
 
     def announce(self, event: PhaseStarted) -> None:
         """Show a phase whose start is not printed, without leaving a line behind."""
@@ -45,7 +49,9 @@ def format_progress(event: Progress, taken: float) -> str:
     rate = event.done / taken if taken >= 1 else 0.0  # the clock starts after the first bytes
     speed = f"{size(int(rate))}/s" if rate else "?/s"
     if event.about is None or not 0 < event.done <= event.about:
-        return f"{size(event.done)}, {speed}, {seconds(taken)}"
+        # A dump counts what it has read. The upload is smaller, and may lag behind.
+        amount = f"{size(event.done)} read" if event.phase == "dump" else size(event.done)
+        return f"{amount}, {speed}, {seconds(taken)}"
     whole = f"{size(event.done)} of about {size(event.about)}, {event.done * 100 // event.about} %"
     return f"{whole}, {speed}{_time_left(event.done / event.about, taken)}"
 
@@ -72,7 +78,7 @@ class LineMeter:
         self._say = say
         self._monotonic = monotonic
         self._previous: Progress | None = None
-        self._begun = self._shown = 0.0
+        self.begun = self._shown = 0.0
 
     def announce(self, event: PhaseStarted) -> None:
         """Do nothing, because a printed line cannot be removed."""
@@ -81,12 +87,12 @@ class LineMeter:
         """Print a line if ten seconds have passed."""
         now = self._monotonic()
         if _starts_transfer(event, self._previous):
-            self._begun = self._shown = now
+            self.begun = self._shown = now
         self._previous = event
         if now - self._shown < _EVERY_SECONDS:
             return
         self._shown = now
-        self._say(f"{event.phase}: {format_progress(event, now - self._begun)}")
+        self._say(f"{event.phase}: {format_progress(event, now - self.begun)}")
 
     def close(self) -> None:
         """Do nothing, because there is no line to remove."""
@@ -98,7 +104,7 @@ class LiveMeter:
     def __init__(self, console: Console, monotonic: Callable[[], float]) -> None:
         self._console = console
         self._monotonic = monotonic
-        self._begun = 0.0
+        self.begun = self._drawn = 0.0
         self._bar: RichProgress | None = None
         self._task: TaskID | None = None
         self._phase = ""
@@ -106,39 +112,49 @@ class LiveMeter:
 
     def announce(self, event: PhaseStarted) -> None:
         """Show the phase's text until there is progress."""
-        self._draw(event.phase, self._console.clean(event.text))
+        self.draw(event.phase, event.text)
 
     def update(self, event: Progress) -> None:
         """Redraw the line."""
         if _starts_transfer(event, self._previous):
-            self._begun = self._monotonic()
+            self.begun = self._monotonic()
         self._previous = event
-        self._draw(event.phase, format_progress(event, self._monotonic() - self._begun))
+        self.draw(event.phase, format_progress(event, self._monotonic() - self.begun))
 
-    def _draw(self, phase: str, text: str) -> None:
+    def draw(self, phase: str, text: str) -> None:
+        """Show the text in the line, unless that would overwrite a prompt."""
+        if self._console.is_prompting:
+            return
+        text = self._console.clean(text)
         if phase != self._phase:
             self.close()
-            self._start(phase)
+            self._start(phase, text)
         if self._bar is not None and self._task is not None:
             self._bar.update(self._task, about=text)
+            if self._monotonic() - self._drawn >= _REDRAW_SECONDS:
+                self._drawn = self._monotonic()
+                self._bar.refresh()
 
-    def _start(self, phase: str) -> None:
+    def _start(self, phase: str, text: str) -> None:
         # importing rich takes 80 ms, so do it only if there is progress to show
         from rich.console import Console as RichConsole
         from rich.progress import Progress as RichProgress
         from rich.progress import SpinnerColumn, TextColumn
+        from rich.table import Column
 
         plain = not self._console.paint_notes.on
         self._phase = phase
         self._bar = RichProgress(
             SpinnerColumn(),
-            TextColumn("{task.description}: {task.fields[about]}", markup=False),
+            # the default column would cut a long text, and with it the clock
+            TextColumn("{task.description}: {task.fields[about]}", markup=False, table_column=Column()),
             console=RichConsole(file=self._console.notes_stream, no_color=plain, highlight=False),
             transient=True,
+            auto_refresh=False,  # rich's own thread would draw over a prompt
             redirect_stdout=False,
             redirect_stderr=False,
         )
-        self._task = self._bar.add_task(phase, total=None, about="")
+        self._task = self._bar.add_task(phase, total=None, about=text)
         self._bar.start()
 
     def close(self) -> None:

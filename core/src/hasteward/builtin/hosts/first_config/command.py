@@ -89,4 +89,5 @@ COMMAND = Command(
         "original_is_gone",
         "dry_run",
     ),
+    shows_waits=False,
 )

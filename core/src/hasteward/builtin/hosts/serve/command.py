@@ -44,4 +44,5 @@ COMMAND = Command(
     data="hasteward.app.output.results:ServeData",
     examples=("hasteward serve --local --metrics-port 9842",),
     ignores=HARMLESS_FLAGS,
+    shows_waits=False,
 )

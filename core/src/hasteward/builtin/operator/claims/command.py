@@ -48,4 +48,5 @@ COMMAND = Command(
     },
     data="hasteward.builtin.operator.claims.worker:WorkerData",
     examples=("hasteward worker", "hasteward worker --log-format json"),
+    shows_waits=False,
 )

@@ -384,7 +384,7 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
     steps = []
     databases = []
     for folder in folders:
-        size = "empty" if folder.is_empty else rounded_size(folder.size)
+        size = "empty" if folder.is_empty else f"{rounded_size(folder.size)} on disk"
         steps.append(Step(f"save {folder.name} ({size})"))
         databases += [printable_name(f"{folder.name}/{path}") for path in folder.databases]
     if databases:

@@ -1,0 +1,72 @@
+"""Show what a run is doing while it reports nothing, as when a server does not answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.progress import LiveMeter, format_progress
+from hasteward.cli.render.units import seconds
+from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone
+
+if TYPE_CHECKING:
+    from hasteward.cli.render.console import Console
+    from hasteward.cli.render.progress import Meter
+
+#: seconds without output before the live line appears on a terminal
+_LIVE_SECONDS = 1.0
+#: without a terminal, seconds without output before the first line, and before each further line
+_FIRST_LINE_SECONDS = 30.0
+_NEXT_LINE_SECONDS = 60.0
+#: seconds after which progress is marked as unchanged
+_UNCHANGED_SECONDS = 5.0
+
+
+class Heartbeat:
+    """Follows a run, and shows its current activity with a clock. The caller serializes all calls."""
+
+    def __init__(self, console: Console, meter: Meter, command: str, monotonic: Callable[[], float]) -> None:
+        self._console = console
+        self._meter = meter
+        self._command = command
+        self._monotonic = monotonic
+        self._activity: PhaseStarted | Progress
+        self.set_activity("")
+        self._delay = _LIVE_SECONDS if isinstance(meter, LiveMeter) else _FIRST_LINE_SECONDS
+        self._postpone(self._delay)
+
+    def set_activity(self, text: str) -> None:
+        """Take note of what the command does outside of any phase; "" if that is unknown."""
+        self.follow(PhaseStarted(self._command, text or "still working"))
+
+    def follow(self, event: Event) -> None:
+        """Take note of an event that begins or ends an activity."""
+        if isinstance(event, PhaseStarted | Progress):
+            self._activity = event
+            self._since = self._monotonic()
+        elif isinstance(event, Planned) or (isinstance(event, StepDone) and not event.routine):
+            self.set_activity("")
+
+    def beat(self) -> None:
+        """Redraw the live line, or print a line, if nothing was printed for long enough."""
+        if self._console.is_prompting or self._console.note_count != self._note_count:
+            self._postpone(self._delay)
+        if self._monotonic() < self._due:
+            return
+        if isinstance(self._meter, LiveMeter):
+            self._meter.draw(self._activity.phase, self._describe())
+        else:
+            self._console.note(f"{self._activity.phase}: {self._describe()}")
+            self._postpone(_NEXT_LINE_SECONDS)
+
+    def _postpone(self, delay: float) -> None:
+        self._due = self._monotonic() + delay
+        self._note_count = self._console.note_count
+
+    def _describe(self) -> str:
+        now = self._monotonic()
+        waited = now - self._since
+        if isinstance(self._activity, PhaseStarted):
+            return f"{self._activity.text}, {seconds(waited)}"
+        text = format_progress(self._activity, now - self._meter.begun)
+        return f"{text}, unchanged for {seconds(waited)}" if waited >= _UNCHANGED_SECONDS else text
