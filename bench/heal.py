@@ -82,7 +82,7 @@ def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) ->
     split, begun = Split(), time.perf_counter()
     process = subprocess.Popen(
         [sys.executable, "-m", "hasteward.cli.main", *argv, "--output", "jsonl"],
-        env={"PATH": "/usr/bin:/bin", "KUBECONFIG": str(lab.kubeconfig), "HOME": "/nonexistent"},
+        env={"PATH": "/usr/bin:/bin", "KUBECONFIG": str(lab.kubeconfig), "HOME": str(lab.kubeconfig.parent)},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
