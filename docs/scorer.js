@@ -51,7 +51,7 @@ var Scorer = {
   penalty(page) {
     if (/^docs\/(start|databases|recovery|operate)\//.test(page)) return 0;
     if (/^(docs\/reference\/|README|CHANGELOG)/.test(page)) return 8;
-    return 25;
+    return 20;
   },
 
   stems(text) {
