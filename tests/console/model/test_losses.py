@@ -31,7 +31,8 @@ def offered(part: Any, before: list[Any], after: list[Any]) -> list[str]:
 @pytest.mark.parametrize(
     ("names", "remaining", "expected"),
     [
-        ("abc", {"a": 10, "c": LARGE}, ["add b", "copy a"]),
+        ("abc", {"a": 10, "c": LARGE}, ["copy shop", "add b", "copy a"]),
+        ("ab", {"a": 10, "b": LARGE - 5000}, ["copy a"]),
         ("ab", {}, ["replace shop"]),
         ("abcdefg", {"a": LARGE}, ["copy shop"]),
         ("a", {"a": None}, ["copy shop"]),
@@ -44,6 +45,14 @@ def test_a_table_that_still_exists_is_never_replaced(
     after = [entry("table", "shop", name, size=size) for name, size in remaining.items()]
 
     assert offered(entry("database", "shop"), before, after) == expected
+
+
+def test_a_tiny_table_that_was_emptied_is_covered_by_the_first_restore() -> None:
+    sizes = {"orders": (LARGE, 260), "cust": (260, 220), "intact": (260, 260)}
+    before = [entry("table", "shop", name, size=size) for name, (size, _) in sizes.items()]
+    after = [entry("table", "shop", name, size=size) for name, (_, size) in sizes.items()]
+
+    assert offered(entry("database", "shop"), before, after) == ["copy shop", "copy orders", "copy cust"]
 
 
 def test_missing_files_are_restored_together_and_apart_from_a_truncated_file() -> None:

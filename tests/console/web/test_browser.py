@@ -403,15 +403,16 @@ def test_an_alert_restores_lost_databases_and_tables_and_keeps_newer_rows(
     alert = open_alert(page, "shop")
     sql(fleet, "INSERT INTO events VALUES (0, 'newer')")
     page.screenshot(path=tmp_path / "alert.png")
-    buttons = alert.get_by_role("button").all_inner_texts()[:4]
+    buttons = alert.get_by_role("button").all_inner_texts()[:5]
     assert buttons == [
         "Restore database crm",
+        "Restore a copy of database app",
         "Restore table public.Odd, <b> in app",
         "Restore a copy of table public.events in app",
         "Accept this gap",
     ]
 
-    for button in buttons[:3]:
+    for button in (buttons[0], *buttons[2:4]):
         alert.get_by_role("button", name=button).click()
         carry_out(page)
         page.get_by_role("link", name="Show the cluster").click()

@@ -1,8 +1,9 @@
-"""The alert about lost data and its restore, on directories and real restic."""
+"""The alert about lost data and its restore, on directories, MariaDB and real restic."""
 
 from __future__ import annotations
 
 import html
+import json
 import os
 import re
 import shutil
@@ -11,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.console.support.running_console import PASSWORD, VIEW, Machine, started, tokens
+from tests.console.support.running_console import PASSWORD, VIEW, Console, Machine, started, tokens
+from tests.engines.sql.mysql.support.binlog_kit import logged_site
 
 pytestmark = [pytest.mark.wide, pytest.mark.long]
 LOST = ("img/[ab]*, <i>", os.fsdecode(b"two\nlines\xff"), "docs/deep/manual")
@@ -105,3 +107,53 @@ def test_a_directory_that_is_no_longer_backed_up_is_offered_with_a_warning(tmp_p
 
     assert f"Restore directory {uploads}</button>" in html.unescape(page)
     assert "The live data may be intact" in page
+
+
+def click(console: Console, page: str, button: str) -> str:
+    """Submit the form that has this button, and return the next page."""
+    (form,) = (form for form in re.findall("(?s)<form.*?</form>", page) if f">{button}</button>" in form)
+    fields = {name: html.unescape(value) for name, value in re.findall(r'name="(\w+)" value="(.*?)"', form)}
+    answer = console.call("POST", re.findall('action="(.*?)"', form)[0], data=fields)
+    return console.page(answer.headers["Location"]) if answer.is_redirect else answer.text
+
+
+@pytest.mark.servers
+def test_recreated_tables_and_databases_are_restored_as_copies() -> None:
+    with logged_site() as wiki:
+        wiki.sql("CREATE TABLE a.orders SELECT seq n, MD5(seq) FROM a.seq_1_to_12000")
+        wiki.sql("CREATE TABLE a.cust SELECT 1 n; CREATE TABLE a.notes SELECT 1 n")
+        wiki.said("backup")
+        wiki.sql("DELETE FROM a.orders WHERE n > 1; TRUNCATE a.cust; DROP TABLE a.notes; DROP DATABASE b")
+        wiki.said("backup", status=5)
+        wiki.sql("CREATE TABLE a.notes SELECT 2 n; CREATE DATABASE b; CREATE TABLE b.t SELECT 2 n")
+        folder = wiki.tool.folder
+        config = folder / "config.toml"
+        config.write_text(f"""
+            [clusters.wiki]
+            engine = "standalone"
+            namespace = "here"
+            cluster = "{wiki.name}"
+            db_type = "mariadb"
+            via = {json.dumps(" ".join(wiki.server.prefix))}
+            secret_file = "{folder}/word"
+        """)
+        with started(wiki.tool.environment, "--config", str(config), *tokens(folder)) as console:
+            console.clusters()
+            alert = console.page(PAGE)
+            assert re.findall(r"<b>Table (\w+) in a</b>\s*has shrunk", alert) == ["orders", "cust"]
+            assert re.search(r"accept it on the command line:</p>\s*<div[^>]*><code>hasteward accept", alert)
+
+            refusal = click(console, alert, "Restore table notes in a")
+            replacement = click(console, alert, "Restore database b")
+            for page, name in (
+                (refusal, "table notes in a"),
+                (replacement, "database b"),
+                (alert, "database a"),
+            ):
+                plan = click(console, page, f"Restore a copy of {name}")
+                assert "will still lack any lost data" in plan
+            (snapshot,) = re.findall(r'href="/compare[^"]*snapshot=(\w{8})', plan)
+            (plan_id,) = re.findall(r'action="/plans/(\w+)"', plan)
+            assert console.carry_out({"id": plan_id, "nameToType": ""})["run"]["state"] == "done"
+
+        assert [wiki.numbers(f"a_{snapshot}.cust"), wiki.numbers("a.notes")] == ["1", "2"]

@@ -9,8 +9,10 @@ from typing import Any, Literal
 
 import hasteward as hw
 
-#: A file or table that has lost no more than this many bytes has not shrunk.
+#: A file or database that has lost no more than this many bytes has not shrunk.
 _NOISE_BYTES = 4096
+#: Up to this many bytes of a table's dump are comments and statements, which an empty table has too.
+_EMPTY_TABLE_BYTES = 1024
 #: Each missing file becomes an argument of the restore.
 _MAX_FILES = 500
 #: Each table needs a restore of its own.
@@ -41,6 +43,13 @@ class Remedy:
     entries: tuple[hw.Json, ...]
     effect: Literal["add", "copy", "replace"]
 
+    @property
+    def copyable(self) -> tuple[hw.Json, ...]:
+        """The entries that could be restored as copies instead of under their own names."""
+        if self.effect == "copy":
+            return ()
+        return tuple(entry for entry in self.entries if "as" in entry["offers"])
+
     def settings(self, snapshot: str) -> dict[str, Any]:
         """Return the settings of ``restore`` that select all entries, and name the copy if there is one."""
         settings: dict[str, Any] = {"snapshot": snapshot}
@@ -51,10 +60,15 @@ class Remedy:
                 else:
                     settings[name] = value
         if self.effect == "copy":
-            unqualified = self.entries[0]["name"].rpartition(".")[2]
-            identifier = re.sub("[^a-z0-9]", "_", unqualified.lower())
-            settings["as"] = f"{identifier[:20]}_{snapshot[:8]}"
+            settings["as"] = copy_name(self.entries[0], snapshot)
         return settings
+
+
+def copy_name(entry: hw.Json, snapshot: str) -> str:
+    """Return the name for a copy of a database or table, such as ``orders_f110991c``."""
+    unqualified = entry["name"].rpartition(".")[2]
+    identifier = re.sub("[^a-z0-9]", "_", unqualified.lower())
+    return f"{identifier[:20]}_{snapshot[:8]}"
 
 
 def describe(entry: hw.Json) -> str:
@@ -83,6 +97,8 @@ def _has_shrunk(before: hw.Json, after: hw.Json) -> bool:
     if before["size"] is None or after["size"] is None:
         return False
     lost_bytes: int = before["size"] - after["size"]
+    if before["kind"] in {"table", "collection"}:
+        return bool(lost_bytes > max(after["size"] - _EMPTY_TABLE_BYTES, 0))
     return bool(lost_bytes > max(after["size"], _NOISE_BYTES))
 
 
@@ -92,7 +108,7 @@ def whole_remedy(entry: hw.Json) -> Remedy:
 
 
 def remedies_within(part: hw.Json, losses: Sequence[Loss], entry_count: int) -> list[Remedy]:
-    """Return the narrowest restores for the `losses` in a database or directory of `entry_count` entries."""
+    """Return the restores for the `losses` in a database or directory of `entry_count` entries."""
     separable = [loss for loss in losses if loss.entry["restore"] is not None]
     missing = tuple(loss.entry for loss in separable if loss.state == "missing")
     for_shrunk = [whole_remedy(loss.entry) for loss in separable if loss.state == "shrunk"]
@@ -104,4 +120,8 @@ def remedies_within(part: hw.Json, losses: Sequence[Loss], entry_count: int) -> 
         return [Remedy((part,), "replace")]
     if not separable or len(separable) > _MAX_TABLES:
         return [whole_remedy(part)]
-    return [*(Remedy((table,), "add") for table in missing), *for_shrunk]
+    by_table = [*(Remedy((table,), "add") for table in missing), *for_shrunk]
+    if for_shrunk and len(by_table) > 1:
+        # The first restore has to cover every table that has lost rows.
+        return [whole_remedy(part), *by_table]
+    return by_table

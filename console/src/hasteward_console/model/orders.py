@@ -75,7 +75,8 @@ _TEXT_PATTERN = r"^[^\x00-\x1f\x7f]+$"
 class Order:
     """A validated request for an action. `values` are keyed by the names of the command's settings.
 
-    `names` are the files, databases or tables that were picked from a backup for a restore.
+    `names` are the files, databases or tables that were picked from a backup for a restore. `copyable` are
+    the ``ls`` entries to offer as copies if an alert's restore finds live data in their place.
     """
 
     command: str
@@ -83,6 +84,7 @@ class Order:
     repository: str
     values: Mapping[str, Any]
     names: tuple[str, ...] = ()
+    copyable: tuple[hw.Json, ...] = ()
 
 
 def _imported(target: Any) -> Any:

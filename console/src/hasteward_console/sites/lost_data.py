@@ -103,7 +103,7 @@ class LostData:
                 if entry_name(remedy.entries[0]["place"]) == entry:
                     values = contents.limited_to(cluster, remedy.settings(report.good.id))
                     names = tuple("/".join(picked["place"]) for picked in remedy.entries)
-                    return Order("restore", cluster, contents.repository, values, names)
+                    return Order("restore", cluster, contents.repository, values, names, remedy.copyable)
         raise refused("console.stale", "this alert has changed", "reload the cluster's page")
 
 

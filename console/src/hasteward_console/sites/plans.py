@@ -169,6 +169,10 @@ class Plans:
             raise Denied(HTTPStatus.NOT_FOUND, "console.no_plan", message, "look at the runs, or plan again")
         return pending.plan
 
+    def order_of(self, plan: Plan) -> Order:
+        """Return the order from which a pending plan was made."""
+        return self._pending[plan.id].order
+
     async def confirm(self, plan: str, name: str, user: User) -> hw.RunRecord:
         """Start the run of the plan with this id. A second confirmation raises Denied.
 

@@ -1,5 +1,7 @@
 """The pages of an action, such as a restore: its form, its plan, and the confirmation."""
 
+from typing import Any
+
 from fastapi import APIRouter, Request, Response
 from pydantic import ValidationError
 
@@ -13,6 +15,7 @@ from hasteward_console.web.rendering import form_fields, page, redirect
 from hasteward_console.web.restore_form import restore_form
 
 _LIST_FIELDS = {"database", "gap"}
+_NAME_TAKEN_CODES = {"restore.exists", "restore.name_taken"}
 
 
 def _query_fields(request: Request, *names: str) -> dict[str, str]:
@@ -24,6 +27,7 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
     routes = APIRouter(include_in_schema=False)
     _add_form_routes(routes, site, declarations)
     _add_plan_routes(routes, site, plans, declarations)
+    _add_confirmation_routes(routes, site, plans)
     return routes
 
 
@@ -53,7 +57,7 @@ def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) 
 
 
 def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
-    """Add the routes that make, show and confirm a plan. A refused form is shown again with the error."""
+    """Add the routes that make a plan. A refused form is shown again with the error."""
 
     @routes.post("/plans")
     async def make(request: Request) -> Response:
@@ -79,21 +83,34 @@ def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: 
         cluster = site.cluster(fields.get("cluster", ""))
         choice = {name: fields.get(name, "") for name in ("gap", "repository", "entry")}
         order = await plans.lost_data.order(cluster, **choice)
-        new_plan = await plans.plan_order(order, request.state.user)
+        try:
+            new_plan = await plans.plan_order(order, request.state.user)
+        except Denied as denied:
+            if denied.problem.code not in _NAME_TAKEN_CODES:
+                raise
+            status = denied.status
+            return page(request, "refusal", status, problem=denied.problem, code=status, order=order)
         return redirect(f"/plans/{new_plan.id}")
+
+
+def _add_confirmation_routes(routes: APIRouter, site: Site, plans: Plans) -> None:
+    """Add the routes that show and confirm a plan."""
+
+    def page_values(request: Request, plan: str) -> dict[str, Any]:
+        pending_plan = plans.get(plan, request.state.user)
+        order = plans.order_of(pending_plan)
+        return {"plan": pending_plan, "order": order, "compares_rows": site.compares_rows(order.cluster)}
 
     @routes.get("/plans/{plan}")
     async def show(request: Request, plan: str) -> Response:
-        return page(request, "plan", plan=plans.get(plan, request.state.user), problem=None, typed="")
+        return page(request, "plan", problem=None, typed="", **page_values(request, plan))
 
     @routes.post("/plans/{plan}")
     async def confirm(request: Request, plan: str) -> Response:
-        pending_plan = plans.get(plan, request.state.user)
+        values = page_values(request, plan)
         typed = (await form_fields(request)).get("name", "")
         try:
             run = await plans.confirm(plan, typed, request.state.user)
         except Denied as denied:
-            return page(
-                request, "plan", denied.status, plan=pending_plan, problem=denied.problem, typed=typed
-            )
+            return page(request, "plan", denied.status, problem=denied.problem, typed=typed, **values)
         return redirect(f"/runs/{run.id}")

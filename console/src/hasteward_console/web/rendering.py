@@ -15,7 +15,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 import hasteward as hw
 from hasteward_console.model.file_restores import result_by_file
-from hasteward_console.model.losses import describe
+from hasteward_console.model.losses import copy_name, describe
 from hasteward_console.sites.backup_contents import entry_name, place_of, restorable
 
 #: control characters, those that turn the direction of text, and halves of characters
@@ -70,6 +70,7 @@ _TEMPLATES = Environment(
 _TEMPLATES.filters |= {"size": hw.size, "span": span, "legible": legible, "relative": relative, "utc": utc}
 _TEMPLATES.globals |= {
     "link": link,
+    "copy_name": copy_name,
     "describe": describe,
     "result_by_file": result_by_file,
     "entry_name": entry_name,
