@@ -226,7 +226,8 @@ def _time_series_to_drop(
     if names and not force:
         raise Refused(
             f"MongoDB cannot rename a time series, so these cannot be kept for an undo: {', '.join(names)}",
-            hint="--force drops them before the load; take a backup first",
+            hint="--force drops them before the load; take a backup first, and then give --snapshot,"
+            " or that new backup would be restored",
             code="restore.time_series",
         )
     return names
