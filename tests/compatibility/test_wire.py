@@ -148,7 +148,11 @@ def test_every_error_goes_as_a_released_class_with_its_own_code_and_status() -> 
 
 
 @pytest.mark.servers
-def test_an_old_job_is_told_to_keep_what_is_configured_for_any_cluster_of_the_prune(tmp_path: Path) -> None:
+def test_an_old_job_is_told_to_keep_what_is_configured_for_any_cluster_of_the_prune(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The user's own state would remember this path's repository from an earlier test run.
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     office = Office(tmp_path)
     office.configured(f"{office.directory('shop')}{office.directory('wiki')}[jobs.backup]\n")
     assert office("run", "backup").returncode == 0
