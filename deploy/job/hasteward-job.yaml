@@ -138,7 +138,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: hasteward
-          image: hasteward:0.2.1
+          image: hasteward:0.2.2
           command: [hasteward]
           # The first time: init. Then triage, backup, repair, restore, `get backups` (as two words), ...
           args: [triage]

@@ -13,7 +13,7 @@ import lazy_loader
 
 from hasteward import deprecated
 
-__version__ = "0.2.1"
+__version__ = "0.2.2"
 
 # Before any module of ours is imported: with EAGER_IMPORT set, lazy_loader imports them at once.
 deprecated.install_finders()
