@@ -22,7 +22,6 @@ import pytest
 from pages import steps, untrue
 
 pytestmark = [
-    pytest.mark.long,
     pytest.mark.timeout(3600),
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can install Debian into a folder"),
     pytest.mark.skipif(not shutil.which("debootstrap"), reason="needs debootstrap"),
@@ -140,6 +139,7 @@ def debian(suite: str, tmp_path: Path) -> Iterator[Debian]:
     shutil.rmtree(folder)
 
 
+@pytest.mark.long
 @pytest.mark.sweep(1)
 @pytest.mark.parametrize("suite", ["bookworm", "trixie"])
 def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: Debian) -> None:

@@ -175,7 +175,6 @@ def test_a_forbidden_exec_names_the_rule_to_add(lab: Any, tool: Any, where: tupl
     assert_nothing_was_touched(lab)
 
 
-@pytest.mark.long
 def test_a_restore_that_gives_something_up_needs_a_yes(
     lab: Any, hasteward: Any, where: tuple[str, ...]
 ) -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 COUNT = "SELECT mark || ' ' || count(*) FROM ledger GROUP BY mark ORDER BY mark"
 

@@ -11,7 +11,7 @@ import pytest
 from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
 def postgres(lab: Lab, sql: str) -> str:

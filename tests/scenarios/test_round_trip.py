@@ -205,7 +205,6 @@ def test_everything_comes_back(filled: Any, hasteward: Any, where: tuple[str, ..
     round_trip(filled, hasteward, where)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_everything_and_a_dropped_table_come_back_in_the_version_that_the_operator_ships(
     template: Path, tmp_path: Path, where: tuple[str, ...]
@@ -230,7 +229,6 @@ def test_everything_and_a_dropped_table_come_back_in_the_version_that_the_operat
         assert content(in_lab(lab)) == before
 
 
-@pytest.mark.long
 def test_one_database_comes_back_and_the_other_stays(
     filled: Any, hasteward: Any, where: tuple[str, ...]
 ) -> None:
@@ -249,7 +247,6 @@ def test_one_database_comes_back_and_the_other_stays(
     assert after["vault"] == damaged["vault"]
 
 
-@pytest.mark.long
 def test_a_diverged_capture_is_restored_by_its_ordinal(
     filled: Any, hasteward: Any, where: tuple[str, ...]
 ) -> None:
@@ -363,7 +360,6 @@ def test_a_large_database_comes_back(make_hasteward: Callable[[], Any], where: t
         round_trip(big, tool, where)
 
 
-@pytest.mark.long
 def test_unlogged_tables_are_dumped_from_the_primary_which_alone_has_them(
     filled: Any, hasteward: Any, where: tuple[str, ...]
 ) -> None:

@@ -103,7 +103,6 @@ def dumping_member(lab: Any, *, timeout: float = 120) -> str:
     raise AssertionError("no pg_dump was seen")
 
 
-@pytest.mark.long
 def test_a_pod_deleted_in_mid_dump_makes_no_backup(lab: Any, hasteward: Any, where: tuple[str, ...]) -> None:
     lab.add_fault(kind="stall", **DUMP, after=1_000_000)
     process = hasteward.start("backup", *where, "--stall-timeout", "6")
@@ -151,7 +150,6 @@ def test_a_dump_that_exits_with_1_makes_no_backup(lab: Any, hasteward: Any, wher
     assert "exited with 1" in message
 
 
-@pytest.mark.long
 def test_restic_killed_in_mid_dump_makes_no_backup_and_no_hang(
     lab: Any, hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:
@@ -180,7 +178,6 @@ def test_restic_killed_in_mid_dump_makes_no_backup_and_no_hang(
     nothing_left(hasteward)
 
 
-@pytest.mark.long
 def test_a_full_repository_makes_no_backup(
     lab: Any, make_hasteward: Callable[[], Any], where: tuple[str, ...], tmp_path: Path
 ) -> None:

@@ -9,7 +9,7 @@ from drills import Drills
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 
 def test_a_galera_cluster_is_verified_in_a_pod(tmp_path: Path) -> None:

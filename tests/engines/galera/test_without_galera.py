@@ -124,7 +124,6 @@ def pair() -> Iterator[Lab]:
 
 
 @pytest.mark.servers
-@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab, tmp_path: Path) -> None:
     hasteward = Hasteward.on(pair, tmp_path)

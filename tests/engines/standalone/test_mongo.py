@@ -492,7 +492,6 @@ def test_what_no_plan_has_named_is_neither_replaced_nor_dropped(server: Mongo, k
     assert kept_data(keeper) == [("hasteward_new_ideas", "replaced")]
 
 
-@pytest.mark.long
 def test_a_database_that_is_dropped_during_the_load_is_not_called_restored(
     server: Mongo, keeper: Steward
 ) -> None:
@@ -790,7 +789,6 @@ def test_a_member_whose_oplog_has_ended_hours_ago_is_stale(keeper: Steward) -> N
     assert list(keeper.gaps()) == [("dump.stale", "lag")]
 
 
-@pytest.mark.long
 def test_the_owner_of_one_database_restores_and_undoes_by_copies(server: Mongo, keeper: Steward) -> None:
     app = application(server, keeper)
     server.client.shop.command("collMod", "totals", validator={"absent": {"$exists": True}})
@@ -893,7 +891,6 @@ def test_a_backup_does_not_wait_for_a_majority(keeper: Steward, tmp_path: Path) 
     assert keeper.reporter.warnings() == []
 
 
-@pytest.mark.long
 def test_what_a_login_cannot_restore_is_named_and_left_out_by_force(server: Mongo, keeper: Steward) -> None:
     app, shop = application(server, keeper, "readWrite"), server.client.shop
     server.client.other.t.insert_one({"_id": 1})

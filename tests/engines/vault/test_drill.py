@@ -28,7 +28,6 @@ def test_entries_are_read_however_they_come() -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_snapshot_loads_sealed_and_is_verified_with_the_keys(tmp_path: Path) -> None:
     with Lab.up(part="openbao", namespace="vault") as lab:

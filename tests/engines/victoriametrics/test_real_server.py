@@ -115,6 +115,7 @@ def content(folder: Path) -> dict[Path, bytes]:
     return {one: one.read_bytes() for one in folder.rglob("*") if one.is_file()}
 
 
+@pytest.mark.smoke
 def test_every_run_has_a_new_destination_and_each_can_be_restored(server: Server, tool: Hasteward) -> None:
     first = tool.json(*BACKUP)["native"]["name"]
     before = content(backups(tool) / first)

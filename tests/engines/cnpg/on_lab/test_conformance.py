@@ -108,6 +108,7 @@ def fenced(site: PostgresSite) -> Iterator[PostgresSite]:
         site.lab.unfence(replica)
 
 
+@pytest.mark.smoke
 class TestCnpg(LabConformance):
     subject = PostgresSite
     kills = sweeps.size(2, 10)

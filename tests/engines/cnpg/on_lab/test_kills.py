@@ -162,7 +162,6 @@ def test_a_repair_killed_at_an_act_is_ended_by_the_next_command(
     assert picture(lab) == before
 
 
-@pytest.mark.long
 def test_a_run_of_two_members_killed_between_them_is_ended_by_one_command(tmp_path: Path) -> None:
     """The operator recreates the first pod only once the second runs; `repair` finishes both."""
     scenario = next(each for each in load.all_scenarios() if each.name == "two-members-down")
@@ -214,8 +213,14 @@ OTHERS = (
 )
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("other", OTHERS, ids=lambda each: each.scenario)
+@pytest.mark.parametrize(
+    "other",
+    [
+        pytest.param(other, marks=() if other.scenario == "diverged-replica-ready" else pytest.mark.long)
+        for other in OTHERS
+    ],
+    ids=lambda each: each.scenario,
+)
 def test_the_acts_of_other_treatments_are_ended_by_one_command_too(
     other: OtherRepair, tmp_path: Path
 ) -> None:
@@ -246,8 +251,9 @@ SPACE = (
 )
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("act", SPACE)
+@pytest.mark.parametrize(
+    "act", [pytest.param(act, marks=() if act == "recover pg-1" else pytest.mark.long) for act in SPACE]
+)
 def test_a_full_primary_loses_nothing_wherever_its_relief_is_killed(act: str, tmp_path: Path) -> None:
     scenario = next(
         each for each in load.all_scenarios() if each.name == "primary-disk-full-after-checkpoint"

@@ -13,7 +13,7 @@ from hasteward_lab.lab import Lab
 
 from tests.engines.cnpg.support.real_kit import CLUSTER, PAUSE, Tool, everything_is_well, kill_at, of, tool
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
 
 
 def lose_the_primary_after_a_kill(lab: Lab, hasteward: Tool, *, act: str) -> None:
@@ -33,6 +33,7 @@ def lose_the_primary_after_a_kill(lab: Lab, hasteward: Tool, *, act: str) -> Non
     assert lab.cluster_object()["status"]["phase"] == status["phase"]
 
 
+@pytest.mark.long
 def test_the_operator_reports_the_pause_and_in_mode_repair_ends_it(tmp_path: Path) -> None:
     with Lab.up(volume_size="512Mi", time_scale=0.2) as lab:
         site = Site(lab, tmp_path, repositories=["near"], pruneSchedule="")

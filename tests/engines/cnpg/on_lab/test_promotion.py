@@ -84,13 +84,20 @@ def test_a_stopped_primary_that_is_ahead_is_promoted(tmp_path: Path) -> None:
     verify(AHEAD, tmp_path)
 
 
-@pytest.mark.long
 def test_a_promotion_that_is_killed_is_ended_by_the_same_command(tmp_path: Path) -> None:
     """Before the new primary starts it is undone, and its operator must not rewind it then."""
     verify(AHEAD, tmp_path, ("start a helper pod on the volumes of pg-1", "recover pg-1", "remove the fence"))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("case", CASES, ids=lambda each: each.scenario)
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(
+            case, marks=() if case.scenario == "committed-past-last-checkpoint" else pytest.mark.long
+        )
+        for case in CASES
+    ],
+    ids=lambda each: each.scenario,
+)
 def test_a_member_is_promoted(case: Case, tmp_path: Path) -> None:
     verify(case, tmp_path)

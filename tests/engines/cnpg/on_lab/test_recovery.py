@@ -107,7 +107,6 @@ def test_an_existing_table_goes_back_and_its_later_rows_are_kept(lab: Lab, haste
     assert (sql(lab, "TABLE t"), kept(hasteward)) == ("1\n2", {})
 
 
-@pytest.mark.long
 def test_a_dropped_table_and_a_dropped_database_come_back(lab: Lab, hasteward: Tool) -> None:
     time, moment = commit(lab)
     sql(lab, "DROP TABLE t")
@@ -167,7 +166,6 @@ def test_a_killed_run_is_cleaned_up_and_a_live_one_spared(lab: Lab, hasteward: T
     assert all(name in key for key in scratch_objects(lab))
 
 
-@pytest.mark.long
 def test_the_plugin_recovers_either_side_of_a_switchover(tmp_path: Path) -> None:
     spec = SPEC | {"walStorage": {"size": "2Gi"}}
     with archived_lab(plugin=True, members=2, spec=spec, volume_size="1Gi") as lab:
@@ -190,7 +188,6 @@ def test_the_plugin_recovers_either_side_of_a_switchover(tmp_path: Path) -> None
         assert (restored(hasteward, moment), sql(lab, "TABLE t")) == (time, "1\n2")
 
 
-@pytest.mark.long
 def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp_path: Path) -> None:
     argv = ("restore", "--dry-run", "--at", commit(lab)[1])
     (tmp_path / "repair").mkdir()

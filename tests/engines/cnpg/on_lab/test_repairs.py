@@ -31,6 +31,7 @@ from tests.engines.cnpg.support.real_kit import (
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(400)]
 
 
+@pytest.mark.always
 def test_a_diverged_replica_is_captured_and_rewound(tmp_path: Path) -> None:
     scenario, flags = load.scenario("diverged-replica-ready"), ("-i", "3", "--force")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
@@ -79,8 +80,9 @@ def _claim_uids(lab: Lab) -> dict[str, str]:
     }
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("spaces", [("fast",), ()], ids=["tablespace", "room"])
+@pytest.mark.parametrize(
+    "spaces", [("fast",), pytest.param((), marks=pytest.mark.long)], ids=["tablespace", "room"]
+)
 def test_wal_volumes_and_tablespaces_are_cloned_with_the_member(
     spaces: tuple[str, ...], tmp_path: Path
 ) -> None:

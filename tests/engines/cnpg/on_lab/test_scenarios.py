@@ -29,7 +29,7 @@ from tests.engines.cnpg.support.real_kit import (
     tool,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 UNHEALTHY, REFUSED = 20, 21
 
@@ -242,7 +242,27 @@ def test_every_scenario_has_an_expected_outcome() -> None:
     assert sorted(ENDS) == sorted(scenario.name for scenario in load.all_scenarios())
 
 
+#: One scenario for each repair or refusal that otherwise only long tests take on real servers.
+GUARDS = {
+    "committed-past-last-checkpoint",
+    "diverged-replica-fenced",
+    "fenced-primary-freezes-the-operator",
+    "primary-stopped-by-slot",
+    "reconciliation-disabled",
+    "stopped-primary-ahead",
+    "two-promoted-to-one-timeline",
+    "wal-recycled-yet-ready",
+}
+
+
 @pytest.mark.sweep(3)
-@pytest.mark.parametrize("scenario", load.all_scenarios(), ids=lambda each: each.name)
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        pytest.param(scenario, marks=() if scenario.name in GUARDS else pytest.mark.long)
+        for scenario in load.all_scenarios()
+    ],
+    ids=lambda each: each.name,
+)
 def test_a_scenario_has_its_expected_outcome(scenario: Scenario, tmp_path: Path) -> None:
     verify(scenario, tmp_path)

@@ -23,7 +23,7 @@ from tests.engines.cnpg.support.real_kit import (
     unused,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 #: A missing archiver plugin, and little WAL retained for other reasons.
 SPEC = {
@@ -71,6 +71,7 @@ def test_wal_that_fills_the_volume_because_no_archive_takes_it_is_saved_and_remo
             assert len(archive.getnames()) >= SEGMENTS - 2
 
 
+@pytest.mark.long
 def test_a_primary_whose_fence_was_removed_while_it_was_full_serves_after_its_relief(tmp_path: Path) -> None:
     """Undoing a relief removes the fence; the instance manager then never starts the server."""
     with Lab.up(volume_size="400Mi", time_scale=0.3) as lab:
@@ -90,6 +91,7 @@ def test_a_primary_whose_fence_was_removed_while_it_was_full_serves_after_its_re
         assert not unused(lab) & {"create persistentvolumeclaims", "delete persistentvolumeclaims"}
 
 
+@pytest.mark.long
 def test_the_printed_commands_end_the_freeze_that_a_full_replica_causes(tmp_path: Path) -> None:
     """The operator resizes no volume while a server has stopped for lack of space."""
     scenario = next(one for one in load.all_scenarios() if one.name == "full-replica-freezes-the-operator")
@@ -131,6 +133,7 @@ def test_the_slot_of_an_absent_replica_is_given_up_by_a_run_that_is_killed_and_f
         everything_is_well(lab, [1])
 
 
+@pytest.mark.long
 def test_a_replica_without_a_node_is_given_up_unread_but_not_overwritten(tmp_path: Path) -> None:
     scenario = next(one for one in load.all_scenarios() if one.name == "primary-stopped-by-slot")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:

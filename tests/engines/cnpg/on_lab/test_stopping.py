@@ -18,7 +18,7 @@ from tests.engines.cnpg.support.real_kit import (
     tool,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 LOOK = ("triage", *CLUSTER, "--deep=stop")
 #: The output lines at which the run is killed, from the first act to the last reversible one.
@@ -71,6 +71,7 @@ def test_a_hung_server_is_stopped_read_and_released(hung: Lab, hasteward: Tool) 
     assert picture(hung) == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("said", POINTS, ids=lambda said: said.replace(" ", "-").replace(":", ""))
 def test_after_a_kill_one_command_releases_the_server(hung: Lab, hasteward: Tool, said: str) -> None:
     before, writer = picture(hung), Writer(hung)

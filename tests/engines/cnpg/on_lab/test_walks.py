@@ -16,7 +16,7 @@ from hasteward_lab.walker import Patient, Walk, every_choice
 
 from tests.engines.cnpg.support.real_kit import SETTLES_WITHIN, returning, update_status
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(2), pytest.mark.timeout(2400)]
 
 #: The operator would discard a diverged branch at once, so it returns only after the repair has begun.
 SPLIT = {
@@ -70,6 +70,7 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
         yield patient
 
 
+@pytest.mark.long
 def test_followers_are_cloned_if_the_promotion_itself_recycles_the_wal_at_the_fork(tmp_path: Path) -> None:
     """The diverged member keeps its WAL only as long as it may not archive it."""
     scenario = next(each for each in load.all_scenarios() if each.name == "diverged-fork-recycled")
@@ -81,7 +82,14 @@ def test_followers_are_cloned_if_the_promotion_itself_recycles_the_wal_at_the_fo
     assert "pg-3 no longer has the WAL from" in walk.transcript[-1]
 
 
-@pytest.mark.parametrize("scenario", load.all_scenarios(), ids=lambda each: each.name)
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        pytest.param(scenario, marks=() if scenario.name == "stale-replica-promoted" else pytest.mark.long)
+        for scenario in load.all_scenarios()
+    ],
+    ids=lambda each: each.name,
+)
 def test_the_advice_leads_to_a_healthy_cluster(scenario: Scenario, tmp_path: Path) -> None:
     for walk in every_choice(lambda: broken(scenario, tmp_path)):
         print("\n\n".join(walk.transcript))  # shown with -rP

@@ -121,13 +121,19 @@ def broken(repair: str, folder: Path) -> Iterator[Case]:
         yield Case(replace(patient, acknowledged=made.acknowledged), ("--yes", *flags), moves, made.serving)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("repair", "point", "said"),
     [
         ("rewind", Point("fail over", "in verify"), "the operator would rewind pg-1"),
-        ("rewind", Point("evict the primary", "in rewind"), "has lost its primary"),
-        ("promote", Point("late pass", "undo branch-pg-1", "before start-pg-1"), "pg-1 stays fenced"),
+        pytest.param(
+            "rewind", Point("evict the primary", "in rewind"), "has lost its primary", marks=pytest.mark.long
+        ),
+        pytest.param(
+            "promote",
+            Point("late pass", "undo branch-pg-1", "before start-pg-1"),
+            "pg-1 stays fenced",
+            marks=pytest.mark.long,
+        ),
     ],
     ids=["held", "primary-lost", "promotion-undone"],
 )

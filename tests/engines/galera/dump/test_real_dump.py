@@ -12,7 +12,7 @@ from drills import Drills
 from hasteward_lab.conformance import cheap_repository
 from hasteward_lab.lab import Lab, LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 SHOP = "CREATE DATABASE shop; CREATE TABLE shop.t (n INT PRIMARY KEY); INSERT INTO shop.t VALUES (1)"
 
 

@@ -13,7 +13,7 @@ from hasteward_lab.mariadb import hand
 
 from tests.engines.galera.support.galera_site import MEMBERS, Site
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 #: A dump has six digits of a FLOAT, so keys get duplicates and a check is violated. MariaDB keeps the check.
 APP = """

@@ -47,6 +47,7 @@ REPAIRS = (
 )
 
 
+@pytest.mark.smoke
 class TestGalera(LabConformance):
     subject = Site
     kills = sweeps.size(2, 10)

@@ -14,7 +14,7 @@ from hasteward_lab.scenarios.galera import member
 
 from tests.engines.galera.support.galera_site import MEMBERS, Site, broken
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
 #: A repair can be refused while servers restart after an undone stop.
 _REFUSALS = 10
@@ -56,7 +56,10 @@ def killed_at_each_step(site: Site, *flags: str) -> list[str]:
             time.sleep(5)
 
 
-@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize(
+    "layout",
+    [pytest.param(layout, marks=() if layout == "two-volumes" else pytest.mark.long) for layout in LAYOUTS],
+)
 def test_a_member_gets_new_data_wherever_its_repair_is_killed(layout: str, tmp_path: Path) -> None:
     with broken(
         load.scenario("galera-killed-one-rejoined").model_copy(update={"spec": LAYOUTS[layout]}), tmp_path

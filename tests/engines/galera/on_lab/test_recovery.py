@@ -13,7 +13,7 @@ from hasteward_lab.state import LabError
 
 from tests.engines.galera.support.galera_site import MEMBERS, Site
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
 
 EVERY_COMMIT = dict.fromkeys(MEMBERS, frozenset({0, 1, 2}))
 
@@ -49,7 +49,7 @@ def log_of(site: Site, pod: str) -> str:
         return ""
 
 
-@pytest.mark.parametrize("level", ["26.6", "26.10"])
+@pytest.mark.parametrize("level", [pytest.param("26.6", marks=pytest.mark.long), "26.10"])
 def test_a_correct_recovery_is_only_watched(level: str, tmp_path: Path) -> None:
     with all_pods_deleted(tmp_path, level) as site:
         assert site.tool is not None

@@ -19,6 +19,7 @@ def site(galera_lab: Site, tmp_path: Path) -> Site:
     return Site(galera_lab.lab, tmp_path, patience=400)
 
 
+@pytest.mark.always
 def test_a_primary_that_is_a_second_empty_cluster_is_brought_back_while_the_others_serve(site: Site) -> None:
     """All pods are ready, and the operator sends clients to a server without their tables."""
     site.lead("db-0")

@@ -73,7 +73,6 @@ def test_events_and_sequences_work_as_before_after_a_restore_and_its_undo(site: 
     assert enabled(site) == ["off0", "on2"]
 
 
-@pytest.mark.long
 def test_a_dropped_table_comes_back_on_every_member(site: Site) -> None:
     before = on_each(site, "SHOW CREATE TABLE orders")
     site.hasteward("backup", "--database", "app")
@@ -86,7 +85,6 @@ def test_a_dropped_table_comes_back_on_every_member(site: Site) -> None:
     site.settle()
 
 
-@pytest.mark.long
 def test_a_copy_runs_no_event_and_a_dropped_schema_all_that_it_did(site: Site) -> None:
     site.hasteward("backup", "--database", "app")
     site.sql("db-1", "DROP DATABASE app")
@@ -121,7 +119,6 @@ def test_without_the_word_of_all_members_a_sequence_goes_on_after_its_rows(site:
     assert (warning["code"], takes_orders(site)) == ("restore.sequence", True)
 
 
-@pytest.mark.long
 def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) -> None:
     site.sql("db-0", "CREATE TABLE app.items (n INT PRIMARY KEY REFERENCES orders (n) ON DELETE CASCADE)")
     site.sql("db-0", "INSERT INTO app.items SELECT MIN(n) FROM app.orders")

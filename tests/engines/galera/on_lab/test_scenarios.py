@@ -132,8 +132,18 @@ def test_every_scenario_has_an_expected_outcome() -> None:
     assert {f"galera-{name}" for name in ENDS} == {one.name for one in load.all_scenarios("galera")}
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", ENDS)
+#: One scenario for each repair or refusal that otherwise only long tests take on real servers.
+GUARDS = {
+    "all-killed-one-behind",
+    "frozen",
+    "latched-but-healthy",
+    "partition-one-of-three",
+}
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name in GUARDS else pytest.mark.long) for name in ENDS]
+)
 def test_a_scenario_has_its_expected_outcome(name: str, tmp_path: Path) -> None:
     scenario, end = load.scenario(f"galera-{name}"), ENDS[name]
     kept = (scenario.expect.newest or ["db-0"])[0]
@@ -169,8 +179,14 @@ def test_a_scenario_has_its_expected_outcome(name: str, tmp_path: Path) -> None:
             assert captured_marks(site, 2, tmp_path) == {"before", "minor"}
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", ["lineage-split", "same-uuid-split", "zero-uuid"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "lineage-split",
+        pytest.param("same-uuid-split", marks=pytest.mark.long),
+        pytest.param("zero-uuid", marks=pytest.mark.long),
+    ],
+)
 def test_a_person_chooses_whose_data_stays_if_it_cannot_be_compared(name: str, tmp_path: Path) -> None:
     """mariadb-operator PR#1905: the operator bootstraps from the highest seqno, regardless of its UUID."""
     scenario = load.scenario(f"galera-{name}")
@@ -207,7 +223,6 @@ def kill_at(site: Site, argv: list[str], progress: str) -> None:
     process.communicate()
 
 
-@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_the_command_of_a_repair_shows_the_rows_in_the_files_of_the_losing_branch(tmp_path: Path) -> None:
     with broken(load.scenario("galera-same-uuid-split"), tmp_path) as site:

@@ -122,8 +122,10 @@ def _chooses_wrongly(lab: Lab) -> None:
     assert lab.cluster_object()["status"]["galeraRecovery"]["bootstrap"]["pod"] == "db-2"
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", WRONG_FLAG)
+@pytest.mark.parametrize(
+    "name",
+    [pytest.param(name, marks=() if name == "stale-safe-flag" else pytest.mark.long) for name in WRONG_FLAG],
+)
 def test_a_recovery_that_has_chosen_the_wrong_member_is_stopped(name: str, tmp_path: Path) -> None:
     (walk,) = every_choice(lambda: patient(name, tmp_path, _chooses_wrongly))
 
@@ -140,10 +142,12 @@ def _cannot_grow(lab: Lab) -> None:
     lab.client.call("PATCH", "/apis/storage.k8s.io/v1/storageclasses/lab", {"allowVolumeExpansion": False})
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("changes", "last"),
-    [((_too_small,), "kubectl patch"), ((_too_small, _cannot_grow), "kubectl delete pvc")],
+    [
+        ((_too_small,), "kubectl patch"),
+        pytest.param((_too_small, _cannot_grow), "kubectl delete pvc", marks=pytest.mark.long),
+    ],
     ids=["grows", "cannot-grow"],
 )
 def test_a_volume_that_is_too_small_gets_larger(

@@ -93,7 +93,6 @@ def test_a_real_server_reports_its_position_and_its_component(shop: Node, stewar
     assert [finding.id for finding in report.diagnoses] == ["galera-events-idle"]
 
 
-@pytest.mark.long
 def test_copies_go_beside_the_original_and_into_a_bare_server(
     shop: Node, steward: Steward, mariadb: Any, tmp_path: Path
 ) -> None:

@@ -30,7 +30,6 @@ def test_every_kind_of_object_is_restored_and_verified(steward: Any) -> None:
     assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("shop")
 def test_a_changed_cell_in_a_snapshot_is_named(steward: Any) -> None:
     steward.backup()

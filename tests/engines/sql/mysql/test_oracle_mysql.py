@@ -22,7 +22,6 @@ from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [
     pytest.mark.servers,
-    pytest.mark.long,
     pytest.mark.timeout(600),
     needs_mysql,
 ]
@@ -120,6 +119,7 @@ def test_everything_comes_back_on_mysql(mysql: MySQL, steward: Any) -> None:
     assert steward.verify(programs=str(PROGRAMS)).differences == ()
 
 
+@pytest.mark.long
 def test_four_sessions_restore_a_mysql_as_it_was(mysql: MySQL, steward: Any) -> None:
     mysql.sql(
         "CREATE DATABASE many; USE many; CREATE TABLE parent (n INT PRIMARY KEY, k INT, KEY (k) INVISIBLE);"
@@ -151,6 +151,7 @@ def test_no_backup_is_made_with_a_program_whose_dump_mysql_does_not_take(mysql: 
     assert mysql.content("shop") == before
 
 
+@pytest.mark.long
 def test_accounts_without_a_host_and_views_over_what_was_dropped_come_back(
     mysql: MySQL, steward: Any
 ) -> None:
@@ -168,6 +169,7 @@ def test_accounts_without_a_host_and_views_over_what_was_dropped_come_back(
     mysql.sql(f"{caught.value.hint.partition(': ')[2]}; DROP USER ''@'', one@''; DROP SERVER far")
 
 
+@pytest.mark.long
 def test_an_account_whose_plugin_is_missing_is_reported_and_the_others_are_restored(
     mysql: MySQL, steward: Any
 ) -> None:
@@ -188,6 +190,7 @@ def test_an_account_whose_plugin_is_missing_is_reported_and_the_others_are_resto
     assert any("early" in text and "mysql_no_login" in text for text in said), said
 
 
+@pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_dying_at_any_act_of_the_swap_leaves_old_or_new(mysql: MySQL, steward: Any) -> None:
     """MySQL cannot rename views, triggers or routines into another schema, so the swap has more steps."""
@@ -209,6 +212,7 @@ CREATE EVENT e ON SCHEDULE EVERY 1 YEAR DO CALL p();
 """
 
 
+@pytest.mark.long
 def test_a_backup_with_the_grants_of_the_manual_is_whole_and_verified(mysql: MySQL, steward: Any) -> None:
     mysql.sql(WORDED + standalone_kit.IN_LATIN1 + standalone_kit.BACKUP_USER)
     try:
@@ -224,6 +228,7 @@ def test_a_backup_with_the_grants_of_the_manual_is_whole_and_verified(mysql: MyS
     assert (result.result, result.differences) == ("verified", ())
 
 
+@pytest.mark.long
 def test_a_locked_table_is_named_with_the_session_that_holds_it(mysql: MySQL, steward: Any) -> None:
     mysql.sql("CREATE DATABASE app; CREATE TABLE app.held (n INT); SET GLOBAL lock_wait_timeout = 1")
     held = r"table app\.held in .*, which is held by session \d+ of root@localhost \(idle for \d+ s\)$"
@@ -234,6 +239,7 @@ def test_a_locked_table_is_named_with_the_session_that_holds_it(mysql: MySQL, st
         mysql.sql("SET GLOBAL lock_wait_timeout = DEFAULT")
 
 
+@pytest.mark.long
 def test_a_view_that_calls_into_a_library_of_the_source_is_no_difference(mysql: MySQL, steward: Any) -> None:
     create = "CREATE FUNCTION service_release_locks RETURNS INT SONAME 'locking_service.so';\n"
     mysql.sql(f"{create} CREATE DATABASE app; CREATE VIEW app.v AS SELECT service_release_locks('x') AS n")

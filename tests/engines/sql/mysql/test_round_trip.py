@@ -70,7 +70,6 @@ def test_the_stored_file_replays_with_the_plain_client_and_holds_nothing_that_br
     assert shop.content(*BOTH) == before
 
 
-@pytest.mark.long
 def test_a_schema_that_is_gone_is_made_again_and_leaves_nothing_behind(shop: Any, steward: Any) -> None:
     before = shop.content("shop")
     steward.backup()
@@ -98,7 +97,6 @@ def test_a_view_whose_table_was_dropped_stops_neither_the_restore_nor_the_next_b
     assert shop.content("shop") == before
 
 
-@pytest.mark.long
 def test_without_keep_old_nothing_is_kept(shop: Any, steward: Any) -> None:
     steward.backup()
     steward.restore("shop", keep_old=False)
@@ -106,7 +104,6 @@ def test_without_keep_old_nothing_is_kept(shop: Any, steward: Any) -> None:
     assert "DROPPED after the swap" in steward.approval.plans[-1].gives_up[0]
 
 
-@pytest.mark.long
 def test_a_restore_is_undone_the_same_way_backwards(shop: Any, steward: Any) -> None:
     steward.backup()
     shop.sql("DELETE FROM customer; DROP VIEW a_second; CREATE TABLE later (n INT)", "shop")
@@ -159,7 +156,6 @@ def test_a_dry_run_and_a_refused_plan_touch_nothing(shop: Any, steward: Any) -> 
     assert plan.gives_up[0].startswith("schema shop (5 tables, ")
 
 
-@pytest.mark.long
 def test_a_new_session_keeps_the_swap_waiting_and_everything_is_as_it_was(shop: Any, steward: Any) -> None:
     """A session holds a table indefinitely: the swap is abandoned and the live schema is intact."""
     steward.backup()

@@ -73,10 +73,15 @@ def test_everything_comes_back_with_a_role_without_rights(clean: Postgres, keepe
     round_trip(clean, keeper)
 
 
-@pytest.mark.long
 @pytest.mark.sweep(1)
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("major", ["14", "16", "17", "18"])
+@pytest.mark.parametrize(
+    "major",
+    [
+        pytest.param(major, marks=() if major == "18" else pytest.mark.long)
+        for major in ("14", "16", "17", "18")
+    ],
+)
 def test_everything_comes_back_on_every_version(major: str, keep: Any) -> None:
     server = Postgres(programs_of(major))
     try:
@@ -85,10 +90,11 @@ def test_everything_comes_back_on_every_version(major: str, keep: Any) -> None:
         server.stop()
 
 
-@pytest.mark.long
 @pytest.mark.sweep(1)
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("major", ["16", "17", "18"])
+@pytest.mark.parametrize(
+    "major", [pytest.param("16", marks=pytest.mark.long), pytest.param("17", marks=pytest.mark.long), "18"]
+)
 def test_a_dump_is_restored_into_a_newer_version_and_not_into_an_older_one(
     app: Postgres, keeper: Any, keep: Any, major: str
 ) -> None:
@@ -116,7 +122,6 @@ def test_a_dump_is_restored_into_a_newer_version_and_not_into_an_older_one(
         newer.stop()
 
 
-@pytest.mark.long
 def test_a_limit_on_transactions_does_not_stop_a_restore(keep: Any) -> None:
     """transaction_timeout exists since PostgreSQL 17."""
     server = Postgres(programs_of("18"), settings="-c transaction_timeout=1s")
@@ -145,7 +150,7 @@ def test_the_stored_file_replays_into_an_empty_server(app: Postgres, keeper: Any
         empty.stop()
 
 
-@pytest.mark.long
+@pytest.mark.smoke
 def test_one_database_is_restored_by_name_and_what_it_replaces_is_kept(app: Postgres, keeper: Any) -> None:
     app.psql("CREATE DATABASE other STRATEGY file_copy")
     app.psql("CREATE TABLE mine AS SELECT 1 AS n", "other")

@@ -65,7 +65,6 @@ def test_a_run_stays_with_its_primary_and_the_next_refuses_two(
         keeper.backup()
 
 
-@pytest.mark.long
 def test_restores_from_two_machines_exclude_each_other(
     app: Postgres, standby: Postgres, keeper: Any, tmp_path: Path
 ) -> None:

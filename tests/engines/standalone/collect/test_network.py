@@ -241,8 +241,9 @@ def pgbouncer(server: Any, *settings: str) -> Iterator[dict[str, Any]]:
             process.kill()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("setting", ["", "ignore_startup_parameters = options"])
+@pytest.mark.parametrize(
+    "setting", ["", pytest.param("ignore_startup_parameters = options", marks=pytest.mark.long)]
+)
 def test_a_backup_through_pgbouncer_is_the_same_as_one_without(
     far: Any, keeper: Steward, setting: str
 ) -> None:
@@ -262,7 +263,6 @@ def test_a_pooler_that_shares_sessions_is_refused(far: Any, keeper: Steward) -> 
         keeper.backup(**pooled)
 
 
-@pytest.mark.long
 def test_mariadb_is_saved_restored_and_undone_over_tls(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

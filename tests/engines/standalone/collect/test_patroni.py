@@ -41,7 +41,6 @@ def data_of(node: Node, *argv: str) -> Any:
     return json.loads(done.stdout)["data"]
 
 
-@pytest.mark.long
 def test_jobs_restore_and_undo_follow_a_switchover(nodes: list[Node]) -> None:
     first, second = by_role(nodes)
     skips = [job["skipped"] for job in data_of(second, "run", "--due")["jobs"]]
@@ -61,7 +60,6 @@ def test_jobs_restore_and_undo_follow_a_switchover(nodes: list[Node]) -> None:
     assert after["path"] == before["path"]
 
 
-@pytest.mark.long
 def test_a_standby_is_content_with_the_jobs_of_its_primary(nodes: list[Node]) -> None:
     primary, standby = by_role(nodes)
     standby.hasteward("run")
@@ -76,7 +74,6 @@ def test_a_standby_is_content_with_the_jobs_of_its_primary(nodes: list[Node]) ->
     assert "--from-host" not in standby.hasteward(*init, RESTIC_PASSWORD="x")
 
 
-@pytest.mark.long
 def test_the_hint_removes_a_permanent_slot(nodes: list[Node]) -> None:
     primary, _ = by_role(nodes)
     primary.hasteward("backup", "-c", SCOPE)

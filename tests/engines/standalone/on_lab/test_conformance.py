@@ -19,6 +19,7 @@ DEPLOY = Path(__file__).parents[4] / "deploy"
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
+@pytest.mark.smoke
 class TestMariaDBInAPod(LabConformance):
     """The real-server conformance tests."""
 

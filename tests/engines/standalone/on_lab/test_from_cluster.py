@@ -18,7 +18,6 @@ CNPG = ("-e", "cnpg", "-n", "db", "-c", "pg")
 PASSWORDS = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname IN ('postgres', 'shop') ORDER BY 1"
 
 
-@pytest.mark.long
 def test_data_goes_both_ways_and_each_side_keeps_its_passwords(tmp_path: Path) -> None:
     with Lab.up(members=1, volume_size="512Mi") as lab:
         login = {"password": base64.b64encode(standalone_kit.PASSWORD.encode()).decode()}

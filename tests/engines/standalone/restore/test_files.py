@@ -73,6 +73,7 @@ def spoil(data: Path) -> None:
     (data / "later").write_text("since then")
 
 
+@pytest.mark.smoke
 def test_a_directory_comes_back_with_modes_links_and_odd_names(keeper: Any, data: Path) -> None:
     before = picture(data)
     result = keeper.backup()

@@ -121,7 +121,6 @@ def test_the_folders_of_killed_runs_are_removed_and_those_of_running_ones_stay(b
         bao.lab.exec(leader, ["rmdir", "/dev/shm/hasteward.1"])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("token", "words"),
     [("secret:none", "there is no Secret"), ("secret:hasteward-vault/none", "has no key none")],
@@ -137,7 +136,6 @@ def test_without_a_token_nothing_is_called_proven_and_nothing_is_dumped(
         bao.backup(FakeRepository(), token=token, role="admin")
 
 
-@pytest.mark.long
 def test_a_wrong_token_is_told_apart(bao: Bao, tmp_path: Path) -> None:
     wrong = tmp_path / "token"
     wrong.write_text("s.wrongwrongwrongwrongwrong\n")
@@ -147,7 +145,6 @@ def test_a_wrong_token_is_told_apart(bao: Bao, tmp_path: Path) -> None:
     assert (report.authority, report.diagnoses[0].id) == (Authority.UNDETERMINABLE, "vault-token-refused")
 
 
-@pytest.mark.long
 def test_a_standby_is_not_dumped(bao: Bao) -> None:
     leader = bao.triage().details["leader"]
     standby = next(number for number in range(3) if f"bao-{number}" != leader)
@@ -174,7 +171,6 @@ def test_a_sealed_member_is_told_and_the_cluster_may_lose_no_more(bao: Bao) -> N
     bao.until(lambda found: found.healthy)
 
 
-@pytest.mark.long
 def test_after_the_leader_was_killed_the_new_one_is_dumped_with_all_that_was_written(bao: Bao) -> None:
     before = bao.triage().details["leader"]
     bao.put("survives", "yes", before)
@@ -193,7 +189,6 @@ def test_after_the_leader_was_killed_the_new_one_is_dumped_with_all_that_was_wri
     assert bao.get("survives", leader) == "yes"
 
 
-@pytest.mark.long
 def test_a_snapshot_that_is_not_whole_is_refused_by_the_server_too(bao: Bao) -> None:
     """We rely on the server to verify the archive's checksums before it installs anything."""
     store = FakeRepository()

@@ -90,6 +90,7 @@ def taken_out(site: BaoSite) -> Iterator[BaoSite]:
             site.lab.chaos.lose_pvc(stray, f"data-{stray}")
 
 
+@pytest.mark.smoke
 class TestVault(LabConformance):
     subject = BaoSite
     kills = sweeps.size(2, 20)

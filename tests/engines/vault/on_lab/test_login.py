@@ -16,7 +16,7 @@ from hasteward_lab.chaos.client import Chaos
 
 from tests.engines.vault.support.vault_real import Bao
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 BINDINGS = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
 ROLES = "/apis/rbac.authorization.k8s.io/v1/clusterroles"
 
@@ -73,6 +73,7 @@ def test_a_role_that_does_not_bind_the_account_is_refused_and_nothing_is_done(ba
         bao.backup(FakeRepository(), token=f"kubernetes:{role}-of-others")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["/dev/shm/the-token"])
 def test_a_token_in_the_servers_container_is_used_there(bao: Bao, path: str) -> None:
     data = bao.lab.client.call("GET", "/api/v1/namespaces/vault/secrets/hasteward-vault")["data"]

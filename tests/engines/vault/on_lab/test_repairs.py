@@ -16,7 +16,7 @@ from hasteward_lab.lab import Lab
 
 from tests.engines.vault.support.vault_real import Bao
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 
 @pytest.fixture
@@ -45,6 +45,7 @@ def test_a_peer_whose_pod_is_gone_for_good_is_taken_out(bao: Bao) -> None:
     assert (result.after.healthy, result.after.details["quorum"]["mayLose"]) == (True, 1)
 
 
+@pytest.mark.always
 def test_a_member_that_was_taken_out_is_captured_made_anew_and_follows_again(bao: Bao) -> None:
     leader = bao.leader()
     stray = next(f"bao-{number}" for number in range(3) if f"bao-{number}" != leader)

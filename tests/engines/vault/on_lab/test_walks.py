@@ -119,9 +119,14 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
         yield sick
 
 
-@pytest.mark.long
 @pytest.mark.sweep(3)
-@pytest.mark.parametrize("harm", [taken_out, sealed, all_sealed, dead_peer, majority_lost, damaged, full])
+@pytest.mark.parametrize(
+    "harm",
+    [
+        pytest.param(harm, marks=() if harm is damaged else pytest.mark.long)
+        for harm in (taken_out, sealed, all_sealed, dead_peer, majority_lost, damaged, full)
+    ],
+)
 def test_the_advice_leads_to_health(harm: Callable[[Bao], None], tmp_path: Path) -> None:
     (walk,) = every_choice(lambda: patient(harm, tmp_path))
 

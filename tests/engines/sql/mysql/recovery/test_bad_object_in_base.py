@@ -17,7 +17,6 @@ DUPLICATES = """CREATE TABLE b.m (n INT PRIMARY KEY, f FLOAT, UNIQUE by_f (f));
 INSERT INTO b.m VALUES (1, 7654321), (2, 7654322)"""
 
 
-@pytest.mark.long
 def test_other_schemas_recover_and_the_table_is_refused_by_name() -> None:
     with logged_site("--binlog-format=ROW") as site:
         site.sql(DUPLICATES)

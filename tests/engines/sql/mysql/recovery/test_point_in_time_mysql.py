@@ -274,7 +274,6 @@ def test_a_missing_mysqlbinlog_is_named_beforehand(site: LoggedSite) -> None:
         program.symlink_to(PROGRAMS / "mysqlbinlog")
 
 
-@pytest.mark.long
 def test_a_file_that_is_cut_between_transactions_is_refused(site: LoggedSite) -> None:
     back_up(site)
     file, offset = site.gtid.split(":")

@@ -44,7 +44,6 @@ def test_a_cut_damaged_or_missing_log_is_refused(site: LoggedSite) -> None:
     assert "replay 1 transaction" in site.said("restore", "--at", early, "--dry-run")
 
 
-@pytest.mark.long
 def test_a_cut_active_log_and_one_that_the_index_lacks_are_refused(site: LoggedSite) -> None:
     site.sql("FLUSH BINARY LOGS; INSERT INTO a.t VALUES (2, '')")
     log, index = (site.server.folder / "data" / name for name in ("log.000002", "log.index"))
@@ -62,7 +61,6 @@ def test_a_cut_active_log_and_one_that_the_index_lacks_are_refused(site: LoggedS
     assert site.tool("verify", "--method", "native", *site.flags).returncode
 
 
-@pytest.mark.long
 def test_the_newest_usable_dump_is_taken_until_its_log_is_purged(site: LoggedSite) -> None:
     site.sql("FLUSH BINARY LOGS")
     site.said("backup", "--exclude-database", "b")
@@ -95,7 +93,6 @@ def test_the_suggested_backup_does_not_hold_the_accident(site: LoggedSite) -> No
     assert site.numbers() == rows
 
 
-@pytest.mark.long
 def test_a_log_with_the_same_names_and_positions_is_not_taken_for_the_old_one(site: LoggedSite) -> None:
     anew = f"DROP DATABASE a; DROP DATABASE b; RESET MASTER; {CONTENT}; SHOW MASTER STATUS"
     position = site.sql(anew)
@@ -107,7 +104,6 @@ def test_a_log_with_the_same_names_and_positions_is_not_taken_for_the_old_one(si
     assert "of another server" in site.refusal()
 
 
-@pytest.mark.long
 def test_a_server_that_does_not_log_everything_is_refused(site: LoggedSite) -> None:
     site.sql("SET GLOBAL binlog_format = STATEMENT")
     assert "binlog_format is STATEMENT" in site.refusal()
@@ -120,7 +116,6 @@ def test_a_server_that_does_not_log_everything_is_refused(site: LoggedSite) -> N
     assert "set log_bin" in site.refusal()
 
 
-@pytest.mark.long
 def test_what_cannot_work_is_said_before_the_recovery(site: LoggedSite) -> None:
     site.sql("DROP DATABASE b; CREATE DATABASE c")
     at = ("--at", moment())
@@ -183,7 +178,6 @@ def test_doctor_names_the_window_or_the_missing_rights(site: LoggedSite) -> None
     site.tool.said("get", "changes", *keeper)
 
 
-@pytest.mark.long
 def test_too_little_space_is_refused(site: LoggedSite) -> None:
     small = f"bwrap --dev-bind / / --size 9000000 --perms 1777 --tmpfs {site.tool.folder}/tmp"
     words = shlex.join(["hasteward", "restore", "--at", moment(), "--dry-run", *site.flags])

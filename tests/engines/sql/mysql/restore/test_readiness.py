@@ -48,7 +48,6 @@ def test_force_does_not_begin_in_a_server_that_takes_no_write(server: Any, stewa
         server.sql("SET GLOBAL read_only = OFF")
 
 
-@pytest.mark.long
 @needs_mysql
 @pytest.mark.parametrize("server", ["oracle"], indirect=True)
 def test_a_function_that_the_binary_log_forbids_is_refused_before_the_load(server: Any, steward: Any) -> None:

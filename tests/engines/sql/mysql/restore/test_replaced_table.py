@@ -252,7 +252,6 @@ def test_a_backup_without_its_rows_does_not_empty_it(server: Any, steward: Any) 
         put_back(steward, snapshot=partial.snapshot)
 
 
-@pytest.mark.long
 def test_a_trigger_that_cannot_be_created_again_is_not_dropped(server: Any, steward: Any) -> None:
     spoil(server, steward)
     server.sql(

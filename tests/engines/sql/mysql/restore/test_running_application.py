@@ -47,7 +47,6 @@ def writing(steward: Any, server: Any) -> Iterator[None]:
     server.sql("INSERT INTO tiny.a VALUES (999)")
 
 
-@pytest.mark.long
 def test_a_table_that_a_crash_left_without_triggers_opens_only_with_them(server: Any, steward: Any) -> None:
     steward.backup()
     kill_restore(steward, server, when=SWAPPED)

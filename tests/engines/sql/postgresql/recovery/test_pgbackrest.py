@@ -178,7 +178,6 @@ def test_an_idle_server_is_recovered_to_its_last_commit_or_to_its_base_backup(si
     assert site.orders() == "1,2"
 
 
-@long
 def test_a_table_comes_back_and_taken_names_are_refused_at_once(site: Site) -> None:
     moment = site.commit()
     for taken in (("--table", "orders"), ("--table", "public.x", "--as", "orders"), ("--as", "postgres")):
@@ -206,7 +205,6 @@ def test_an_existing_table_goes_back_to_a_moment_with_one_confirmation(site: Sit
     assert site.orders() == "1,2,3"
 
 
-@long
 def test_all_databases_are_restored_and_a_younger_one_stays(site: Site) -> None:
     moment = site.commit()
     site.commit(f"{ADD} CREATE DATABASE young")
@@ -282,7 +280,6 @@ def test_wal_that_is_missing_or_cut_or_creates_a_tablespace_is_refused(site: Sit
     assert site.orders_at(early) == "1,2"
 
 
-@long
 def test_damage_that_no_compression_notices_is_refused(site: Site) -> None:
     site.configure(archive_command=f"{' '.join(site.db.pgbackrest)} --compress-type=none archive-push %p")
     moment = site.commit("INSERT INTO orders SELECT generate_series(2, 2000)")
@@ -377,7 +374,6 @@ def test_a_failing_archiver_leaves_only_the_archived_moments(site: Site) -> None
     assert site.orders_at(early) == "1,2"
 
 
-@long
 def test_a_moment_while_a_restore_loads_the_database_is_refused(site: Site) -> None:
     site.configure(track_commit_timestamp="on")
     moment = site.commit()
@@ -387,7 +383,6 @@ def test_a_moment_while_a_restore_loads_the_database_is_refused(site: Site) -> N
     assert site.refusal(loading.strip('"'))["code"] == "recovery.incomplete"
 
 
-@long
 def test_what_cannot_work_is_refused_with_the_plan(bare: Site) -> None:
     site, db, early = bare, bare.db, bare.db.now()
     assert site.refusal(early)["code"] == "recovery.no_base_backup"

@@ -111,7 +111,6 @@ def test_an_incomplete_database_goes_only_by_a_confirmed_plan_and_is_kept(
     assert (incomplete.names(), incomplete.psql(ROLES)) == (["app", "copy"], "app")
 
 
-@pytest.mark.long
 def test_undo_sets_an_incomplete_database_aside(incomplete: Postgres, keeper: Any) -> None:
     (old,) = keeper.undo().kept
 
@@ -317,7 +316,6 @@ def test_a_failed_restore_leaves_a_role_that_somebody_has_taken_over(app: Postgr
     assert (app.names(), app.psql(ROLES)) == (["app", "copy"], "app clerk")
 
 
-@pytest.mark.long
 def test_a_subscriber_that_comes_during_the_load_stops_the_swap(postgres: Postgres, keep: Any) -> None:
     server = Postgres(postgres.programs, settings="-c wal_level=logical")
     try:

@@ -113,7 +113,6 @@ def test_it_comes_back_as_it_was_also_after_an_undo(shop: Postgres, keeper: Any,
     come_back_and_undo(shop, keeper, f"public.{table}")
 
 
-@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_it_comes_back_in_postgresql_18_also_from_an_older_version(shop: Postgres, keep: Any) -> None:
     server, older = Postgres(programs_of("18")), keep(shop)
@@ -243,7 +242,6 @@ def test_no_superuser_runs_the_functions_of_the_table(app: Postgres, keeper: Any
     assert app.psql("TABLE pg_inherits", "app") == ""
 
 
-@pytest.mark.long
 def test_after_a_kill_backups_load_and_the_same_command_finishes(shop: Postgres, keeper: Any) -> None:
     keeper.backup()
     before, host = shop.content("app"), keeper.host

@@ -150,7 +150,7 @@ def shop(server: Postgres, keep: Any) -> Shop:
     return Shop(server, keep(server))
 
 
-@pytest.mark.parametrize("user", ["postgres", pytest.param("admin", marks=pytest.mark.long)])
+@pytest.mark.parametrize("user", ["postgres", pytest.param("admin", marks=long)])
 def test_only_its_rows_change_and_an_undo_keeps_later_writes(shop: Shop, user: str) -> None:
     shop.sql(REACTIONS)
     shop.backup()
@@ -337,8 +337,7 @@ def test_rows_that_a_newer_constraint_rejects_are_not_shown(shop: Shop) -> None:
         shop.restore()
 
 
-@long
-@pytest.mark.parametrize("user", ["postgres", "admin"])
+@pytest.mark.parametrize("user", ["postgres", pytest.param("admin", marks=long)])
 def test_partitions_and_children_are_replaced_but_no_parent_of_children(shop: Shop, user: str) -> None:
     shop.sql("""SET ROLE app;
         CREATE TABLE log (id int PRIMARY KEY, land int REFERENCES lands) PARTITION BY RANGE (id);
@@ -419,7 +418,6 @@ def test_a_publication_of_all_tables_sends_only_the_rows_of_the_table(shop: Shop
     assert shop.sql("SELECT relpersistence FROM pg_class WHERE relname ~ '^hasteward'") == "p"
 
 
-@long
 def test_a_lasting_lock_ends_the_run_and_its_holder_is_named(shop: Shop) -> None:
     shop.backup()
     with shop.transaction("LOCK customers;"), pytest.raises(RunFailed, match="blocked by session"):

@@ -231,7 +231,6 @@ def test_a_fill_creates_the_missing_roles_in_its_transaction(rented: Postgres, k
     assert rented.content("shop")["shop"] == before
 
 
-@pytest.mark.long
 def test_a_login_that_can_enter_only_its_own_database_swaps_undoes_and_fills(
     rented: Postgres, keeper: Any
 ) -> None:

@@ -285,7 +285,6 @@ def test_a_backup_waits_for_a_lock_again_after_it_has_named_the_session(app: Any
 
 
 @pytest.mark.servers
-@pytest.mark.long
 def test_a_synchronous_standby_that_is_gone_is_named_before_and_during_a_restore(
     app: Any, keeper: Any
 ) -> None:

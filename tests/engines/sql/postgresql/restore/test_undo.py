@@ -68,7 +68,6 @@ def test_undo_is_not_undone_by_a_second_one_but_by_its_own_run(spoilt: Postgres,
     assert (back.run, rows(spoilt), rows(spoilt, back.kept[0])) == (undo, NEW, OLD)
 
 
-@pytest.mark.long
 def test_restores_are_taken_back_in_the_order_they_came(spoilt: Postgres, keeper: Any) -> None:
     keeper.restore()
     first = keeper.last
@@ -88,7 +87,6 @@ def test_restores_are_taken_back_in_the_order_they_came(spoilt: Postgres, keeper
     assert rows(spoilt) == OLD
 
 
-@pytest.mark.long
 def test_what_was_dropped_cannot_be_put_back(spoilt: Postgres, keeper: Any) -> None:
     spoilt.psql("CREATE DATABASE other STRATEGY file_copy")
     keeper.backup()
