@@ -19,8 +19,6 @@ from pathlib import Path
 import pytest
 from local_servers import free_port
 
-#: weed also listens on each of its ports plus this offset
-_BESIDE = 10_000
 EVERYTHING = ("Admin", "Read", "Write", "List", "Tagging")
 
 
@@ -55,7 +53,7 @@ def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]])
     `identities` maps each access key to its secret and permissions (`EVERYTHING`, or ``Read:BUCKET`` and the
     like).
     """
-    ports = [_pair() for _ in range(4)]
+    ports = [free_port() for _ in range(4)]
     master, volume, filer, door = map(str, ports)
     keys = [
         {"name": key, "credentials": [{"accessKey": key, "secretKey": secret}], "actions": list(actions)}
@@ -120,16 +118,6 @@ def minio_server(folder: Path, region: str) -> Iterator[Minio]:
 
 def _sha1(password: str) -> str:
     return base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()  # noqa: S324 (htpasswd's own)
-
-
-def _pair() -> int:
-    """A free port whose companion at the offset `_BESIDE` is free too."""
-    while True:
-        port = free_port() % 20_000 + 20_000
-        with contextlib.suppress(OSError), socket.socket() as one, socket.socket() as other:
-            one.bind(("127.0.0.1", port))
-            other.bind(("127.0.0.1", port + _BESIDE))
-            return port
 
 
 @contextlib.contextmanager

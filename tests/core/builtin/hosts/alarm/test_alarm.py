@@ -6,7 +6,6 @@ import json
 import os
 import platform
 import shutil
-import socket
 import ssl
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from urllib.parse import quote
 import pytest
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
+from local_servers import free_port
 from receivers import Inbox, Mailbox
 
 from hasteward import ExitCode
@@ -211,8 +211,7 @@ def test_a_login_is_sent_over_tls_only(timer: Timer, mailbox: Mailbox, tmp_path:
     subprocess.run(["openssl", "req", "-x509", "-subj", "/CN=mail", *key], capture_output=True, check=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(pem)
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     secure, login = Mailbox(port), f"mailtos://db:{quote(password)}@"
     server = Controller(
         secure,

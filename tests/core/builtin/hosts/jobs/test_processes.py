@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import subprocess
 import urllib.request
 from pathlib import Path
 
 import pytest
+from local_servers import free_port
 from office import PASSWORD, Office, until
 from receivers import Mailbox
 
@@ -89,11 +89,6 @@ def test_a_second_timer_does_nothing_during_the_pre_hook_of_the_first(office: Of
 
     assert office.logged() == ["pre"]
     assert (first.returncode, second.returncode) == (0, 0)
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        return int(free.getsockname()[1])
 
 
 def metrics(port: int) -> str:

@@ -4,13 +4,13 @@
 from __future__ import annotations
 
 import contextlib
-import socket
 import tempfile
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 import pytest
+from local_servers import free_port
 
 from hasteward import Refused
 from hasteward_sql.mysql.restore.preflight.replica_filters import ReplicaFilters
@@ -57,8 +57,7 @@ def started(*options: str) -> Iterator[standalone_kit.MariaDB]:
 @pytest.mark.long
 @pytest.mark.parametrize("log_format", ["MIXED", "ROW"])
 def test_a_filtered_replica_follows_all_that_is_not_refused(tmp_path: Path, log_format: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
+    port = free_port()
     network = (
         "--skip-networking=0",
         "--bind-address=127.0.0.1",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -19,6 +18,7 @@ from types import TracebackType
 from typing import IO, Any, Self
 
 from hasteward_lab.crowd.server import NAMESPACE
+from hasteward_lab.ports import free_port
 
 _READY_WITHIN = 300.0
 _ENDS_WITHIN = 60.0
@@ -85,7 +85,7 @@ class Crowd:
 
     def serve(self, runs: int = 10) -> float:
         """Start an operator; returns the seconds until it says that it is ready."""
-        self._health_port, self._metrics_port = _free_port(), _free_port()
+        self._health_port, self._metrics_port = free_port(), free_port()
         arguments = (
             str(self.kubeconfig),
             NAMESPACE,
@@ -161,8 +161,3 @@ def _pipe(stream: IO[str] | None) -> IO[str]:
     """Narrow the type of a subprocess stream that was opened as a pipe."""
     assert stream is not None
     return stream
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
