@@ -53,16 +53,17 @@ def settings(
     environ: Mapping[str, str],
     engines: Mapping[str, Sequence[Setting]] | None = None,
 ) -> Settings:
-    """The settings called `names`, as a run would have them."""
+    """Return the settings called `names`, resolved as in a run."""
     return resolve([BY_NAME[name] for name in names], given, environ, BY_NAME, engines or {})
 
 
 def typed(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
-    """Valid arguments for a command. `there` selects cluster and repository; files go into `folder`."""
-    verb = CATALOG[command]
+    """Return valid arguments for a command. `there` selects cluster and repository; files go in `folder`."""
+    spec = CATALOG[command]
     jobs = folder / "jobs.toml"
-    jobs.write_text(_JOBS.format(**dict(zip(there[::2], there[1::2], strict=True))), encoding="utf-8")
-    more = {
+    values_by_flag = dict(zip(there[::2], there[1::2], strict=True))
+    jobs.write_text(_JOBS.format(**values_by_flag), encoding="utf-8")
+    extra_arguments = {
         "completion": ["bash"],
         "schema": ["backup"],
         "run": ["--config", str(jobs)],
@@ -74,6 +75,6 @@ def typed(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
         "timer remove": ["--dry-run", "--force"],
         "export": ["--force", "-o", str(folder / "dump")],
     }
-    cluster = there[:6] if verb.about_cluster and verb.needs_cluster else ()
-    store = there[6:] if set(REPOSITORY) <= set(verb.settings) else ()
-    return [*command.split(), *cluster, *store, *more.get(command, [])]
+    cluster_flags = there[:6] if spec.about_cluster and spec.needs_cluster else ()
+    repository_flags = there[6:] if set(REPOSITORY) <= set(spec.settings) else ()
+    return [*command.split(), *cluster_flags, *repository_flags, *extra_arguments.get(command, [])]

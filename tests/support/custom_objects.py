@@ -11,8 +11,10 @@ FIVE_FIELDS = "a schedule has five fields"
 
 def made(kind: str, spec: dict[str, Any], name: str = "one") -> dict[str, Any]:
     """Build an object; namespaced kinds go into `default`."""
-    meta = {"name": name} | ({"namespace": "default"} if kind == "StandaloneDatabase" else {})
-    return {"apiVersion": API, "kind": kind, "metadata": meta, "spec": spec}
+    metadata = {"name": name}
+    if kind == "StandaloneDatabase":
+        metadata["namespace"] = "default"
+    return {"apiVersion": API, "kind": kind, "metadata": metadata, "spec": spec}
 
 
 GOOD = [

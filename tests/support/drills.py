@@ -20,37 +20,41 @@ class Drills:
     def __init__(self, lab: Lab, folder: Path, *where: str) -> None:
         self.lab = lab
         self.where = where
-        body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
-        lab.client.call("POST", "/api/v1/namespaces", body)
-        own = {name: value for name, value in os.environ.items() if not name.startswith(("HASTE", "RESTIC"))}
-        self.environment = own | {
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
+        lab.client.call("POST", "/api/v1/namespaces", namespace)
+        inherited = {
+            name: value for name, value in os.environ.items() if not name.startswith(("HASTE", "RESTIC"))
+        }
+        self.environment = inherited | {
             "KUBECONFIG": str(lab.kubeconfig),
             "HASTEWARD_BACKUPS_PATH": str(folder / "repository"),
             "RESTIC_PASSWORD": "x",
             "XDG_STATE_HOME": str(folder / "state"),
         }
 
-    def hasteward(self, *words: str, status: int = 0) -> Any:
-        """Run a command; its JSON."""
-        done = subprocess.run(
-            ["hasteward", *words, "--output", "json"],
+    def hasteward(self, *arguments: str, status: int = 0) -> Any:
+        """Run a command, assert its exit status, and return its JSON output."""
+        result = subprocess.run(
+            ["hasteward", *arguments, "--output", "json"],
             env=self.environment,
             capture_output=True,
             text=True,
             check=False,
         )
-        assert done.returncode == status, done.stdout + done.stderr
-        return json.loads(done.stdout)
+        assert result.returncode == status, result.stdout + result.stderr
+        return json.loads(result.stdout)
 
-    def verify(self, *more: str, status: int = 0) -> Any:
-        """A drill of the newest backup."""
-        return self.hasteward("verify", *self.where, "--scratch-namespace", NAMESPACE, *more, status=status)
+    def verify(self, *flags: str, status: int = 0) -> Any:
+        """Run a restore test of the latest backup, and return its JSON output."""
+        return self.hasteward("verify", *self.where, "--scratch-namespace", NAMESPACE, *flags, status=status)
 
     def left(self) -> list[str]:
-        """The pods and claims left in the drill namespace."""
-        kinds = ("pods", "persistentvolumeclaims")
-        rows = [self.lab.client.call("GET", f"/api/v1/namespaces/{NAMESPACE}/{kind}") for kind in kinds]
-        return [item["metadata"]["name"] for row in rows for item in row["items"]]
+        """Return the names of the pods and PVCs that are left in the scratch namespace."""
+        names = []
+        for resource in ("pods", "persistentvolumeclaims"):
+            listing = self.lab.client.call("GET", f"/api/v1/namespaces/{NAMESPACE}/{resource}")
+            names += [item["metadata"]["name"] for item in listing["items"]]
+        return names
 
     def saved(self) -> Self:
         """Create the repository and take one backup."""

@@ -90,21 +90,39 @@ class Fate:
     deleted: bool = False
     hint: str = ""
 
+    @property
+    def pod_starts(self) -> bool:
+        return not self.pending and not self.refused
 
-class _Line:
-    """The operator's connection. Calls fail if they are in `errors`: ``patch boxes``, ``create backup``."""
+
+class _FailingApi:
+    """The operator's API client. A call fails if `errors` names it: ``patch boxes``, ``create backup``."""
 
     def __init__(self, api: Any, errors: Mapping[str, HastewardError]) -> None:
-        self._api, self._errors = api, errors
+        self._api = api
+        self._errors = errors
 
     def __getattr__(self, name: str) -> Any:
-        def call(resource: Resource, *more: Any, **named: Any) -> Any:
-            what = _kind(more[1]) if (name, resource) == ("create", JOBS) else getattr(resource, "plural", "")
-            if error := self._errors.get(f"{name} {what}"):
+        def call(resource: Resource, *args: Any, **kwargs: Any) -> Any:
+            if name == "create" and resource == JOBS:
+                job = args[1]
+                subject = _job_kind(job)
+            else:
+                subject = getattr(resource, "plural", "")
+            if error := self._errors.get(f"{name} {subject}"):
                 raise error
-            return getattr(self._api, name)(resource, *more, **named)
+            return getattr(self._api, name)(resource, *args, **kwargs)
 
         return call
+
+
+@dataclass(frozen=True)
+class _RunningOperator:
+    """The state that is lost when the operator is killed."""
+
+    controller: Controller
+    changes: Changes
+    metrics: Metrics
 
 
 class FastOperator:
@@ -121,22 +139,25 @@ class FastOperator:
         fate: Callable[[TaskKind, Json], Fate] = lambda _kind, _job: Fate(),
         **spec: Any,
     ) -> None:
-        self.toy, self.clock = ToyWorld(), VirtualClock(start)
+        self.toy = ToyWorld()
+        self.clock = VirtualClock(start)
         self.api = self.toy.kubernetes
         self.api.clock = None
         self.entries = [FakeEntryPoint("toy", self.toy.toy)]
         self.fate = fate
         self.errors: dict[str, HastewardError] = {}
-        #: the Jobs that were created, and the metrics of each minute
+        #: the Jobs that were created
         self.jobs: list[Json] = []
+        #: the metrics of each minute
         self.scrapes: list[dict[str, float]] = []
-        self._limit, self._triages = limit, triages
+        self._limit = limit
+        self._triages = triages
         #: why messages or pings have failed
         self.unsent: list[str] = []
         self._messenger = Messenger(notify, self.clock, self.unsent.append) if notify else None
         self._running: dict[str, tuple[Fate, datetime]] = {}
-        self._seen = 0
-        self._operator: tuple[Controller, Changes, Metrics] | None = None
+        self._seen_changes = 0
+        self._operator: _RunningOperator | None = None
         self._created = stamp(start - timedelta(days=1))
         for name in ("near", "far"):
             self.repository(name)
@@ -149,50 +170,63 @@ class FastOperator:
     # -- user actions --
 
     def policy(self, **spec: Any) -> None:
+        """Create or replace the BackupPolicy `default`."""
         spec = {"repositories": ["near"], "pruneSchedule": ""} | spec
         self.api.add(POLICIES, {"metadata": {"name": "default"}, "spec": spec})
 
     def repository(self, name: str, **restic: Any) -> None:
+        """Create or replace a BackupRepository, by default on a PVC of the same name."""
         secret = {"name": "restic", "namespace": NAMESPACE}
         restic = {"repository": f"/srv/{name}", "volumeClaim": name, "passwordSecretRef": secret} | restic
         self.api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": {"restic": restic}})
 
     def cluster(self, name: str, **annotations: str) -> None:
         """Create a cluster, or replace it together with all its annotations."""
-        meta = {"name": name, "namespace": CLUSTER.namespace, "creationTimestamp": self._created}
-        self.api.add(BOXES, self._box | {"metadata": meta | {"annotations": _prefixed(annotations)}})
+        metadata = {
+            "name": name,
+            "namespace": CLUSTER.namespace,
+            "creationTimestamp": self._created,
+            "annotations": _prefixed(annotations),
+        }
+        self.api.add(BOXES, self._original_cluster | {"metadata": metadata})
 
     def annotate(self, **annotations: str | None) -> None:
         change = {"metadata": {"annotations": _prefixed(annotations)}}
         self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, change)
 
     def status(self, *, published: bool = False) -> StatusData:
-        """What `hasteward get status` finds."""
+        """Return the result of `hasteward get status`."""
         run = Execution("get status", self._world(self.api), Confirmation())
         return StatusRequest(published=published).perform(run)
 
     def condition(self, name: str) -> Json:
-        """A condition of the policy."""
+        """Return the policy's status condition of this type."""
         conditions = self.api.get(POLICIES, "", "default")["status"]["conditions"]
         return next(condition for condition in conditions if condition["type"] == name)
 
     def events(self, reason: str = "") -> list[str]:
-        """The warnings, or the Events with one reason."""
-        found = self.api.list(EVENTS, "")
-        ours = [one for one in found if one.get("reportingComponent") == "hasteward"]
-        wanted = [one for one in ours if one["reason"] == reason or (not reason and one["type"] == "Warning")]
-        return [f"{one['reason']}: {one['message']}" for one in wanted]
+        """Return the operator's Events with this reason, by default its warnings, as ``Reason: message``."""
+        lines = []
+        for event in self.api.list(EVENTS, ""):
+            if event.get("reportingComponent") != "hasteward":
+                continue
+            if event["reason"] == reason or (not reason and event["type"] == "Warning"):
+                lines.append(f"{event['reason']}: {event['message']}")
+        return lines
 
     def started(self, kind: TaskKind) -> list[str]:
-        """When the Jobs of a kind were created."""
-        return [one["status"]["startTime"][11:16] for one in self.jobs if _kind(one) is kind]
+        """Return the start times of the Jobs of this kind, as ``HH:MM``."""
+        timestamps = [job["status"]["startTime"] for job in self.jobs if _job_kind(job) is kind]
+        return [timestamp[11:16] for timestamp in timestamps]
 
     def metric(self, name: str) -> dict[str, float]:
-        """The last values of a metric, by their labels."""
-        found = self.scrapes[-1].items()
-        return {
-            key.partition("{")[2][:-1]: value for key, value in found if key.startswith(f"hasteward_{name}{{")
-        }
+        """Return a metric's values in the last scrape, by their labels."""
+        values = {}
+        for series, value in self.scrapes[-1].items():
+            if series.startswith(f"hasteward_{name}{{"):
+                labels = series.partition("{")[2].removesuffix("}")
+                values[labels] = value
+        return values
 
     # -- the operator --
 
@@ -200,20 +234,22 @@ class FastOperator:
         self._operator = None
 
     def restart(self) -> None:
-        line: Any = _Line(self.api, self.errors)
-        world, changes = self._world(line), Changes()
-        requests, metrics = TaskCommands(load(self.entries)), Metrics(self.clock, leading=lambda: True)
-        events = EventWriter(line, self.clock, "one")
+        api: Any = _FailingApi(self.api, self.errors)
+        world = self._world(api)
+        changes = Changes()
+        commands = TaskCommands(load(self.entries))
+        metrics = Metrics(self.clock, leading=lambda: True)
+        events = EventWriter(api, self.clock, "one")
         announcer = Announcer(
-            line, requests, events, metrics, RecordingReporter(), at_once=1, messenger=self._messenger
+            api, commands, events, metrics, RecordingReporter(), at_once=1, messenger=self._messenger
         )
-        runner = JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"), self.clock)
+        runner = JobRunner(api, commands, JobSettings(NAMESPACE, "hasteward:1"), self.clock)
         controller = Controller(
             clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
             runner=runner,
-            triages=TriageSchedule(line, TriagePool(world, self._triages, changes.wake.set), announcer),
-            repositories=Repositories(line, line, metrics),
-            objects=ObjectReconciler(line, runner, announcer),
+            triages=TriageSchedule(api, TriagePool(world, self._triages, changes.wake.set), announcer),
+            repositories=Repositories(api, api, metrics),
+            objects=ObjectReconciler(api, runner, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=changes,
@@ -221,10 +257,11 @@ class FastOperator:
             leading=lambda: True,
             task_resource=JOBS,
         )
-        self._operator = controller, changes, metrics
+        self._operator = _RunningOperator(controller, changes, metrics)
         self._step()
 
     def wait(self, minutes: int) -> None:
+        """Advance the clock. In each minute, Jobs end, the operator works, and its metrics are scraped."""
         for _ in range(minutes):
             self.clock.sleep(60)
             self._end_jobs()
@@ -232,135 +269,180 @@ class FastOperator:
             self.scrapes.append(self._scrape())
 
     def wait_for_triage(self) -> None:
-        """A minute in which a triage is due; it has a thread of its own."""
+        """Advance by a minute in which a triage is due, and wait for the result from the triage's thread."""
         self.wait(1)
-        now = (f"{PREFIX}last-triage", stamp(self.clock.now()))
-        while (
-            now not in self.api.get(BOXES, CLUSTER.namespace, CLUSTER.name)["metadata"]["annotations"].items()
-        ):
+        now = stamp(self.clock.now())
+        while self._last_triage_time() != now:
             time.sleep(0.005)
             self._step()
         self.scrapes[-1] = self._scrape()
 
+    def _last_triage_time(self) -> str | None:
+        cluster = self.api.get(BOXES, CLUSTER.namespace, CLUSTER.name)
+        return cluster["metadata"]["annotations"].get(f"{PREFIX}last-triage")
+
     def _scrape(self) -> dict[str, float]:
-        families = self._operator[2].registry.collect() if self._operator else ()
-        return {_series(one.name, one.labels): one.value for family in families for one in family.samples}
+        if self._operator is None:
+            return {}
+        values = {}
+        for family in self._operator.metrics.registry.collect():
+            for sample in family.samples:
+                values[_series_name(sample.name, sample.labels)] = sample.value
+        return values
 
     def _step(self) -> None:
         """Let the operator work until it has seen all changes."""
-        while self._operator:
-            controller, changes, _ = self._operator
+        while operator := self._operator:
             with suppress(HastewardError):
-                controller.step()
+                operator.controller.step()
             self._start_jobs()
-            news, self._seen = self.api.history[self._seen :], len(self.api.history)
-            watched = {one.title: one for one in (JOBS, BOXES, POLICIES, REPOSITORIES, *OBJECTS)}
-            keys = frozenset(
-                ObjectKey(watched[one.key[0]], *one.key[1:]) for one in news if one.key[0] in watched
-            )
-            if not keys:
+            changed_keys = self._take_changed_keys()
+            if not changed_keys:
                 return
-            changes(keys)
+            operator.changes(changed_keys)
+
+    def _take_changed_keys(self) -> frozenset[ObjectKey]:
+        """Return the keys of the watched objects that have changed since the last call."""
+        new_changes = self.api.history[self._seen_changes :]
+        self._seen_changes = len(self.api.history)
+        watched = {resource.title: resource for resource in (JOBS, BOXES, POLICIES, REPOSITORIES, *OBJECTS)}
+        keys = []
+        for change in new_changes:
+            title, namespace, name = change.key
+            if title in watched:
+                keys.append(ObjectKey(watched[title], namespace, name))
+        return frozenset(keys)
 
     def _world(self, api: Any) -> World:
         return World(entry_points=lambda: self.entries, kubernetes=lambda _: api, clock=lambda: self.clock)
 
     @property
-    def _box(self) -> Json:
-        return next(one.now for one in self.api.history if one.key[0] == BOXES.title and one.now)
+    def _original_cluster(self) -> Json:
+        return next(change.now for change in self.api.history if change.key[0] == BOXES.title and change.now)
 
     # -- Kubernetes --
 
     def _start_jobs(self) -> None:
-        for change in self.api.history[self._seen :]:
-            if change.key[0] != JOBS.title or change.before or not change.now:
-                continue
-            name, fate = change.key[2], self.fate(_kind(change.now), change.now)
-            status = {"startTime": stamp(self.clock.now()), "ready": int(not (fate.pending or fate.refused))}
-            self.jobs.append(self.api.patch(JOBS, NAMESPACE, name, {"status": status}))
-            self._running[name] = fate, self.clock.now()
-            if fate.refused:
-                event = {"type": "Warning", "reason": "FailedCreate", "message": fate.refused}
-                meta = {"name": name, "namespace": NAMESPACE}
-                self.api.add(EVENTS, event | {"metadata": meta, "involvedObject": {"name": name}})
-            else:
-                self._pod(name, {"phase": "Pending"} | fate.pending if fate.pending else {"phase": "Running"})
+        """Start the Jobs that the operator has just created, as the Job controller would."""
+        for change in self.api.history[self._seen_changes :]:
+            title, _namespace, name = change.key
+            if title == JOBS.title and change.now and not change.before:
+                self._start_job(name, change.now)
+
+    def _start_job(self, name: str, job: Json) -> None:
+        fate = self.fate(_job_kind(job), job)
+        status = {"startTime": stamp(self.clock.now()), "ready": int(fate.pod_starts)}
+        started_job = self.api.patch(JOBS, NAMESPACE, name, {"status": status})
+        self.jobs.append(started_job)
+        self._running[name] = fate, self.clock.now()
+        if fate.refused:
+            event = {
+                "type": "Warning",
+                "reason": "FailedCreate",
+                "message": fate.refused,
+                "metadata": {"name": name, "namespace": NAMESPACE},
+                "involvedObject": {"name": name},
+            }
+            self.api.add(EVENTS, event)
+        elif fate.pending:
+            self._add_pod(name, {"phase": "Pending"} | fate.pending)
+        else:
+            self._add_pod(name, {"phase": "Running"})
 
     def _end_jobs(self) -> None:
+        """End the Jobs that were deleted, have passed their deadline, or have run for their `minutes`."""
         now = self.clock.now()
-        for name, (fate, begun) in tuple(self._running.items()):
+        for name, (fate, started) in tuple(self._running.items()):
             job = self.api.objects.get((JOBS.title, NAMESPACE, name))
-            runs = not (fate.pending or fate.refused)
-            if job is None or job["spec"]["activeDeadlineSeconds"] <= (now - begun).total_seconds():
-                end = {"type": "Failed", "reason": "DeadlineExceeded"}
+            elapsed = now - started
+            if job is None or job["spec"]["activeDeadlineSeconds"] <= elapsed.total_seconds():
+                condition = {"type": "Failed", "reason": "DeadlineExceeded"}
                 with suppress(KeyError):
                     self.api.remove(PODS, NAMESPACE, name)
-            elif runs and fate.minutes is not None and now - begun >= timedelta(minutes=fate.minutes):
-                end = {"type": "Complete" if fate.status is ExitCode.OK else "Failed"}
-                summary = Summary(
-                    "", "", fate.status, begun, now, fate.error, fate.message, fate.facts, fate.hint
-                )
-                state = {"reason": "OOMKilled"} if fate.status is None else {"message": text_of(summary)}
-                self._pod(name, {"phase": "Failed", "containerStatuses": [{"state": {"terminated": state}}]})
+            elif fate.pod_starts and fate.minutes is not None and elapsed >= timedelta(minutes=fate.minutes):
+                condition = {"type": "Complete" if fate.status is ExitCode.OK else "Failed"}
+                self._terminate_pod(name, fate, started=started, ended=now)
             else:
                 continue
             del self._running[name]
             if job and fate.deleted:
                 self.api.remove(JOBS, NAMESPACE, name)
             elif job:
-                row = end | {"status": "True", "lastTransitionTime": stamp(now)}
-                self.api.patch(JOBS, NAMESPACE, name, {"status": {"ready": 0, "conditions": [row]}})
+                condition |= {"status": "True", "lastTransitionTime": stamp(now)}
+                self.api.patch(JOBS, NAMESPACE, name, {"status": {"ready": 0, "conditions": [condition]}})
 
-    def _pod(self, job: str, status: Json) -> None:
-        meta = {"name": job, "namespace": NAMESPACE, "labels": {"job-name": job}}
-        self.api.add(PODS, {"metadata": meta, "status": status})
+    def _terminate_pod(self, job: str, fate: Fate, *, started: datetime, ended: datetime) -> None:
+        """End a Job's pod. Unless the run was killed, its summary is the termination message."""
+        if fate.status is None:
+            state = {"reason": "OOMKilled"}
+        else:
+            summary = Summary(
+                "", "", fate.status, started, ended, fate.error, fate.message, fate.facts, fate.hint
+            )
+            state = {"message": text_of(summary)}
+        self._add_pod(job, {"phase": "Failed", "containerStatuses": [{"state": {"terminated": state}}]})
+
+    def _add_pod(self, job: str, status: Json) -> None:
+        metadata = {"name": job, "namespace": NAMESPACE, "labels": {"job-name": job}}
+        self.api.add(PODS, {"metadata": metadata, "status": status})
 
 
 def _prefixed(annotations: Mapping[str, str | None]) -> dict[str, str | None]:
     return {PREFIX + name.replace("_", "-"): text for name, text in annotations.items()}
 
 
-def _kind(job: Json) -> TaskKind:
+def _job_kind(job: Json) -> TaskKind:
     return TaskKind(job["metadata"]["labels"][f"{PREFIX}kind"])
 
 
-def _series(name: str, labels: Mapping[str, str]) -> str:
-    return name + "{" + ",".join(f'{key}="{value}"' for key, value in sorted(labels.items()) if value) + "}"
+def _series_name(name: str, labels: Mapping[str, str]) -> str:
+    """Return ``name{label="value",...}``. As in Prometheus, empty labels are left out."""
+    pairs = [f'{label}="{value}"' for label, value in sorted(labels.items()) if value]
+    return name + "{" + ",".join(pairs) + "}"
 
 
 def alerts(name: str, scrapes: list[dict[str, float]], expected: Mapping[str, Iterable[int]]) -> Json:
     """Build a promtool test: each expression must be true at its listed scrape numbers."""
-    values: dict[str, list[str]] = defaultdict(lambda: ["_"] * len(scrapes))
-    rules = ALERTS.read_text()
-    used = {series for series in set().union(*scrapes) if series.partition("{")[0] in rules}
-    for minute, scrape in enumerate(scrapes):
-        for series in used:
-            if series in scrape:
-                values[series][minute] = f"{scrape[series]:.0f}"
-            elif minute and series in scrapes[minute - 1]:
-                values[series][minute] = "stale"
-    return {
-        "name": name,
-        "interval": "1m",
-        "input_series": [{"series": series, "values": " ".join(row)} for series, row in values.items()],
-        "promql_expr_test": [
-            {
-                "expr": f"count({expr}) > bool 0",
+    checks = []
+    for expression, minutes in expected.items():
+        for minute in minutes:
+            check = {
+                "expr": f"count({expression}) > bool 0",
                 "eval_time": f"{minute}m",
                 "exp_samples": [{"labels": "{}", "value": 1}],
             }
-            for expr, minutes in expected.items()
-            for minute in minutes
-        ],
+            checks.append(check)
+    return {
+        "name": name,
+        "interval": "1m",
+        "input_series": _input_series(scrapes),
+        "promql_expr_test": checks,
     }
 
 
+def _input_series(scrapes: list[dict[str, float]]) -> list[Json]:
+    """Return the series that the alert rules use, in promtool's notation: ``_`` is a missing sample."""
+    rules = ALERTS.read_text()
+    all_series = set().union(*scrapes)
+    used_series = {series for series in all_series if series.partition("{")[0] in rules}
+    samples: dict[str, list[str]] = defaultdict(lambda: ["_"] * len(scrapes))
+    for minute, scrape in enumerate(scrapes):
+        for series in used_series:
+            if series in scrape:
+                samples[series][minute] = f"{scrape[series]:.0f}"
+            elif minute and series in scrapes[minute - 1]:
+                samples[series][minute] = "stale"
+    return [{"series": series, "values": " ".join(values)} for series, values in samples.items()]
+
+
 def promtool(folder: Path, tests: list[Json]) -> None:
-    """Run tests of `alerts`."""
+    """Assert that the tests built by `alerts` pass. Skip if promtool is not installed."""
     program = shutil.which("promtool")
     if program is None:
         pytest.skip("promtool is missing; tools/setup fetches it where Debian has it")
     file = folder / "tests.json"
     file.write_text(json.dumps({"rule_files": [str(ALERTS)], "evaluation_interval": "1m", "tests": tests}))
-    done = subprocess.run([program, "test", "rules", str(file)], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = subprocess.run(
+        [program, "test", "rules", str(file)], capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr

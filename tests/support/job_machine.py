@@ -27,7 +27,9 @@ class Machine:
     """The command line on fakes, with a configuration file and a clock."""
 
     def __init__(self, cli: Any, folder: Path) -> None:
-        self.cli, self.file, self.log = cli, folder / "config.toml", folder / "log"
+        self.cli = cli
+        self.file = folder / "config.toml"
+        self.log = folder / "log"
         cli.machine.add(ClusterRef("toy", "db", "crate"))
         self.clock = VirtualClock(NOON)
         cli.clock = lambda: self.clock
@@ -35,16 +37,17 @@ class Machine:
         self.log.touch()
 
     def configured(self, text: str) -> None:
+        """Write the configuration file: the common settings, followed by `text`."""
         self.file.write_text(TOP + text)
 
     def __call__(self, *argv: str) -> Any:
         return self.cli(*argv, "--config", str(self.file))
 
-    def due(self, **later: float) -> list[str]:
-        """What the timer does so much later."""
-        self.clock.sleep(timedelta(**later).total_seconds())
+    def due(self, **duration: float) -> list[str]:
+        """Advance the clock, run the due jobs as the timer would, and return ``JOB CLUSTER`` for each run."""
+        self.clock.sleep(timedelta(**duration).total_seconds())
         jobs = self("run", "--due", "--output", "json").data["jobs"]
-        return [f"{one['name']} {one['cluster']}" for one in jobs if one["answer"]]
+        return [f"{job['name']} {job['cluster']}" for job in jobs if job["answer"]]
 
     def breaks(self, *clusters: str, error: BaseException | None = None) -> None:
         """Let the dumps of these clusters fail. A triage records no context, and succeeds."""
@@ -52,12 +55,17 @@ class Machine:
         contexts.clear()
 
         def trouble() -> None:
-            if contexts and contexts.pop().reporter.plan.title.rpartition("/")[2] in clusters:
+            if not contexts:
+                return
+            title = contexts.pop().reporter.plan.title
+            cluster = title.rpartition("/")[2]
+            if cluster in clusters:
                 raise error or RunFailed("the key broke", code="toy.key")
 
         self.cli.toy.trouble = trouble
 
     def hook(self, words: str, status: int = 0) -> str:
+        """Return a command, as a TOML array, that appends `words` to the log and exits with `status`."""
         return json.dumps(["sh", "-c", f"echo {words} >> {self.log}; exit {status}"])
 
     def logged(self) -> list[str]:

@@ -18,6 +18,8 @@ from hasteward.testing.toy.world import CLUSTER
 
 
 class PausingToy(ToyEngine):
+    """A toy engine that reports failover as off while box-3 is fenced."""
+
     world: ToyWorld
     scratch: tuple[str, ...] = ()
 
@@ -25,12 +27,14 @@ class PausingToy(ToyEngine):
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
         cluster = FoundCluster.of("toy", BOXES, context.kubernetes.get(BOXES, "db", "box"))
         is_paused = "box-3" in self.world.fences
-        return Known((replace(cluster, failover_off=is_paused, scratch_clusters=self.scratch),), "the shelf")
+        cluster = replace(cluster, failover_off=is_paused, scratch_clusters=self.scratch)
+        return Known((cluster,), "the shelf")
 
 
 def use_pausing_toy(site: FastOperator, *, scratch: tuple[str, ...] = ()) -> None:
     engine = PausingToy()
-    engine.world, engine.scratch = site.toy, scratch
+    engine.world = site.toy
+    engine.scratch = scratch
     site.entries = [FakeEntryPoint("toy", engine)]
     site.restart()
 
@@ -43,7 +47,8 @@ def kill_repair(world: ToyWorld, *, past_return: bool = False) -> str:
         if "box-3" in world.fences and ("toywipe" in programs or not past_return):
             raise Killed
 
-    world.on_call, world.servers.on_run = kill, programs.append
+    world.on_call = kill
+    world.servers.on_run = programs.append
     with pytest.raises(Killed):
         world.repair(world.engine, RepairRequest(instance=3, force=True, escrow=False))
     world.next_run()
@@ -52,7 +57,7 @@ def kill_repair(world: ToyWorld, *, past_return: bool = False) -> str:
 
 
 def hold_lease(site: FastOperator, run: str, *, minutes: int, cluster: ClusterRef = CLUSTER) -> None:
-    """Let a run on another machine live for this long."""
+    """Let a run on another machine hold the cluster's Lease for `minutes`."""
     spec = {
         "holderIdentity": f"run={run} host=elsewhere",
         "renewTime": site.clock.now().isoformat(),

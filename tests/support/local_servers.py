@@ -19,12 +19,12 @@ from cryptography.x509.oid import NameOID
 from hasteward_lab.ports import free_port as free_port  # noqa: PLC0414  tests import it from here
 
 #: the system schemas of MariaDB and MySQL
-_OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys", "hasteward_schema"}
+_SYSTEM_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys", "hasteward_schema"}
 
 
 @contextmanager
 def mariadb_11_8() -> Iterator[None]:
-    """Servers, clients and labs that are started in the block are of the version that the operator ships."""
+    """Put MariaDB 11.8, which the operator ships, first on the PATH. Skip the test if it is missing."""
     programs = Path(__file__).resolve().parents[2] / ".tools" / "mariadb-11.8" / "bin"
     if not programs.exists():
         pytest.skip("needs MariaDB 11.8, which tools/setup fetches on Debian")
@@ -34,15 +34,19 @@ def mariadb_11_8() -> Iterator[None]:
 
 
 def of_users(schemas: str) -> list[str]:
-    """The output of SHOW DATABASES without the system schemas and the record of restores."""
-    return [name for name in schemas.splitlines() if name not in _OWN_SCHEMAS]
+    """Return the names in the output of SHOW DATABASES, without the system schemas and our own."""
+    return [name for name in schemas.splitlines() if name not in _SYSTEM_SCHEMAS]
 
 
 def make_certificate(folder: Path, name: str) -> Path:
-    """A self-signed certificate for 127.0.0.2, in NAME.crt; its key is in NAME.key, and both in NAME.pem."""
+    """Write a self-signed certificate for 127.0.0.2 to NAME.crt, and return that path.
+
+    The key is written to NAME.key, and both together to NAME.pem.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "127.0.0.2")])
-    now, day = datetime.now(UTC), timedelta(days=1)
+    now = datetime.now(UTC)
+    day = timedelta(days=1)
     certificate = (
         x509.CertificateBuilder(subject, subject, key.public_key(), x509.random_serial_number())
         .not_valid_before(now - day)
@@ -52,7 +56,7 @@ def make_certificate(folder: Path, name: str) -> Path:
         .sign(key, hashes.SHA256())
         .public_bytes(Encoding.PEM)
     )
-    secret = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    for suffix, content in (("crt", certificate), ("key", secret), ("pem", certificate + secret)):
+    key_pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    for suffix, content in (("crt", certificate), ("key", key_pem), ("pem", certificate + key_pem)):
         (folder / f"{name}.{suffix}").write_bytes(content)
     return folder / f"{name}.crt"

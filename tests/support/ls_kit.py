@@ -9,16 +9,19 @@ from hasteward.app.front import PasswordText, RepositoryRequest, World, run
 from hasteward.builtin.ls.request import LsData, LsRequest
 
 
-def ls(keeper: Any, *place: str, **more: Any) -> LsData:
-    request = LsRequest(RepositoryRequest("memory", PasswordText("none")), place=place, **more)
-    data: LsData = run(request, world=World(repository=lambda *_: keeper.repository)).result()
+def ls(steward: Any, *place: str, **options: Any) -> LsData:
+    request = LsRequest(RepositoryRequest("memory", PasswordText("none")), place=place, **options)
+    data: LsData = run(request, world=World(repository=lambda *_: steward.repository)).result()
     return data
 
 
-def named(keeper: Any, *place: str, **more: Any) -> dict[str, Item]:
-    return {item.name: item for item in ls(keeper, *place, **more).entries}
+def named(steward: Any, *place: str, **options: Any) -> dict[str, Item]:
+    """Return the entries that `ls` lists, by name."""
+    return {item.name: item for item in ls(steward, *place, **options).entries}
 
 
-def bring_back(keeper: Any, item: Any, **more: Any) -> None:
+def bring_back(steward: Any, item: Any, **options: Any) -> None:
+    """Restore an entry with the settings that `ls` gives for it."""
     settings = dict(item.restore)
-    keeper.restore(*settings.pop("database", ()), **settings, **more)
+    databases = settings.pop("database", ())
+    steward.restore(*databases, **settings, **options)

@@ -14,24 +14,23 @@ PATH = "db/box/dump"
 
 
 def at(day: float) -> datetime:
-    """Day 1 is the first of January 2026."""
+    """Return the time of a day number. Day 1 is the first of January 2026."""
     return datetime(2025, 12, 31, tzinfo=UTC) + timedelta(days=day)
 
 
 def data(day: float, **tags: str) -> Snapshot:
-    """A backup without its manifest."""
+    """Return the data snapshot of a backup, without its manifest."""
     name = f"day{day}"
-    usual = SnapshotTags("toy", "box", "db", SnapshotType.BACKUP, run=name, proof=PROOF)
-    return Snapshot(name, at(day), PATH, replace(usual, **tags), f"tree{day}", made=at(day))
+    default_tags = SnapshotTags("toy", "box", "db", SnapshotType.BACKUP, run=name, proof=PROOF)
+    return Snapshot(name, at(day), PATH, replace(default_tags, **tags), f"tree{day}", made=at(day))
 
 
 def with_manifest(snapshot: Snapshot, gaps: Sequence[StoredGap] | None = ()) -> list[Snapshot]:
-    """With None for `gaps`, the manifest is of a release that recorded no gaps."""
-    tags = replace(snapshot.tags, type=SnapshotType.MANIFEST, gaps="" if gaps is None else gaps_tag(gaps))
-    return [
-        snapshot,
-        Snapshot(f"of {snapshot.id}", snapshot.time, manifest_path(snapshot.path), tags, "tree"),
-    ]
+    """Return the snapshot and its manifest. `gaps` is None for a release that recorded no gaps."""
+    recorded_gaps = "" if gaps is None else gaps_tag(gaps)
+    tags = replace(snapshot.tags, type=SnapshotType.MANIFEST, gaps=recorded_gaps)
+    manifest = Snapshot(f"of {snapshot.id}", snapshot.time, manifest_path(snapshot.path), tags, "tree")
+    return [snapshot, manifest]
 
 
 def backup(day: float, *gaps: StoredGap, **tags: str) -> list[Snapshot]:
@@ -52,8 +51,8 @@ def gap(name: str, *, good_day: float = 0, code: str = "dump.rights") -> StoredG
 
 def record(kind: SnapshotType, day: float, **tags: str) -> Snapshot:
     """A record about the cluster. Its id is its type."""
-    usual = SnapshotTags("", "", "", kind, subject="toy/db/box")
-    return Snapshot(kind.value, at(day), "record", replace(usual, **tags), "tree")
+    default_tags = SnapshotTags("", "", "", kind, subject="toy/db/box")
+    return Snapshot(kind.value, at(day), "record", replace(default_tags, **tags), "tree")
 
 
 def acceptance(gap_id: str) -> Snapshot:
@@ -65,5 +64,6 @@ def damage(snapshot_id: str) -> Snapshot:
 
 
 def pin_record(pinned: Snapshot, day: float, *gap_ids: str) -> Snapshot:
-    """The record of a loss that was seen on `day`."""
-    return record(SnapshotType.PIN, day, pin=Pin.on(pinned, at(day), "shop has gone", gap_ids).tag)
+    """Return the record that pins a backup because a loss was seen on `day`."""
+    pin = Pin.on(pinned, at(day), "shop has gone", gap_ids)
+    return record(SnapshotType.PIN, day, pin=pin.tag)

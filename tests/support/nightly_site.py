@@ -31,12 +31,13 @@ def without(*names: str) -> Selection:
 
 
 class Server(ToyEngine):
-    """Has `databases` with their sizes, each with a table ``t``; or `files` by their full path."""
+    """A toy engine that dumps `databases`, each with a table ``t``, or `files`. Both map names to sizes."""
 
     databases: dict[str, int]
     files: dict[str, int] | None = None
     #: 0.2.0 did not record the sizes of files
     measures = True
+    #: whether the member leaves during the next dump
     leaves = False
 
     @hookimpl
@@ -51,14 +52,17 @@ class Server(ToyEngine):
         if self.files is not None:
             proof = _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files)
             return proof if self.measures else replace(proof, file_sizes={})
-        names = sorted({*filter(options.selection.holds, self.databases)} - {gap.subject for gap in gaps})
+        selected = {name for name in self.databases if options.selection.holds(name)}
+        missing = {gap.subject for gap in gaps}
+        names = sorted(selected - missing)
         options.announce(names)
         writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
         for name in names:
             writer.text("database", name, b"x" * self.databases[name])
         options.announce(["too late"])
         self.expected = options.expected
-        return DumpProof("box-1", "1", writer.sections, {"databases": {n: {"tables": ["t"]} for n in names}})
+        databases = {name: {"tables": ["t"]} for name in names}
+        return DumpProof("box-1", "1", writer.sections, {"databases": databases})
 
 
 def _dump_files(writer: SectionWriter, files: dict[str, int]) -> DumpProof:
@@ -73,6 +77,8 @@ def _dump_files(writer: SectionWriter, files: dict[str, int]) -> DumpProof:
 
 
 class Site:
+    """A toy server and the repository of its backups."""
+
     def __init__(self) -> None:
         self.server = Server()
         self.databases = self.server.databases = {"main": 100_000, "logs": 20_000, "api": 100}
@@ -80,7 +86,9 @@ class Site:
         self.store = self.world.repository
 
     def night(self, *gaps: Gap, **options: Any) -> BackupResult:
-        world, self.server.events = self.world, gaps
+        """Advance the clock by a day, and take a backup that reports these gaps."""
+        self.server.events = gaps
+        world = self.world
         world.clock.sleep(86400)
         return backup(world.engine, world.context(), world.cluster, self.store, BackupOptions(**options))
 
@@ -88,6 +96,7 @@ class Site:
         return entries(self.store.listed)
 
     def accept(self) -> None:
+        """Accept all open gaps."""
         ids = [gap.id for gap in open_gaps(self.entries())]
         record_acceptance(self.store, self.world.cluster, ids, self.world.clock.now(), 1)
 
@@ -95,26 +104,33 @@ class Site:
         self.store.listed = [snapshot for snapshot in self.store.listed if snapshot.id not in ids]
 
     def kept(self, after_loss: int = 30) -> dict[str, tuple[str, ...]]:
-        decisions = decide(
-            self.entries(), Policy(1, 0, 0, 0, 0, after_loss=after_loss), self.world.clock.now()
-        )
+        """Return the backups that `prune` would keep, as the reasons by snapshot id."""
+        policy = Policy(1, 0, 0, 0, 0, after_loss=after_loss)
+        decisions = decide(self.entries(), policy, self.world.clock.now())
         return {decision.entries[0].snapshot.id: decision.reasons for decision in decisions if decision.kept}
 
     def nights(self, count: int, **options: Any) -> BackupResult:
-        return [self.night(**options) for _ in range(count)][-1]
+        """Take `count` nightly backups, and return the last result."""
+        results = [self.night(**options) for _ in range(count)]
+        return results[-1]
 
     def prune(self, after_loss: int = 30) -> set[str]:
         """Keep the last backup. Returns the ids of the backups that are left."""
         kept = set(self.kept(after_loss))
-        self.remove(*{entry.snapshot.id for entry in self.entries()} - kept)
+        expired = {entry.snapshot.id for entry in self.entries()} - kept
+        self.remove(*expired)
         listed = self.store.listed
         self.remove(*leftovers(listed), *spent_pins(listed, lambda _: after_loss, self.world.clock.now()))
         return kept
 
     def retag(self, **tags: str) -> None:
-        self.store.listed = [replace(old, tags=replace(old.tags, **tags)) for old in self.store.listed]
+        self.store.listed = [
+            replace(snapshot, tags=replace(snapshot.tags, **tags)) for snapshot in self.store.listed
+        ]
 
     def fail(self, call: str) -> None:
+        """Make every repository call of this name fail."""
+
         def fault(name: str) -> None:
             if name == call:
                 raise DependencyError("the store is away")

@@ -17,14 +17,16 @@ PASSWORD = "canary-of-the-repository"
 
 
 class Office:
-    """`log` is written by the programs that `hook` makes."""
+    """Runs hasteward with its configuration, state and repository in `folder`. Hooks write to `log`."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder, self.file, self.log = folder, folder / "config.toml", folder / "log"
-        kept = {
+        self.folder = folder
+        self.file = folder / "config.toml"
+        self.log = folder / "log"
+        inherited = {
             name: value for name, value in os.environ.items() if not name.startswith(("XDG_", "HASTEWARD"))
         }
-        self.environment = kept | {
+        self.environment = inherited | {
             "XDG_STATE_HOME": str(folder / "state"),
             "XDG_CACHE_HOME": str(folder / "cache"),
             "HASTEWARD_CONFIG": str(self.file),
@@ -36,41 +38,46 @@ class Office:
         write_repository(folder / "store", PASSWORD)
 
     def configured(self, text: str) -> None:
-        top = 'engine = "standalone"\nnamespace = "office"\nbackups_path = "store"\n'
-        self.file.write_text(f'{top}{text}\n[repositories.store]\nbackups_path = "{self.folder}/store"\n')
+        """Write the configuration file: the common settings, `text`, and the repository."""
+        common = 'engine = "standalone"\nnamespace = "office"\nbackups_path = "store"\n'
+        self.file.write_text(f'{common}{text}\n[repositories.store]\nbackups_path = "{self.folder}/store"\n')
 
     def directory(self, name: str, via: str = "", more: str = "") -> str:
-        """The table of a new directory with one file."""
+        """Create a directory with one file, and return its table for the configuration file."""
         (self.folder / name).mkdir(exist_ok=True)
         (self.folder / name / "letter").write_text(name)
         path = json.dumps([str(self.folder / name)])
         return f'[clusters.{name}]\nvia = {json.dumps(via)}\ndb_type = "files"\npath = {path}\n{more}\n'
 
     def hook(self, word: str, then: str = ":") -> str:
+        """Return a command, as a TOML array, that appends `word` to the log and runs `then`."""
         return json.dumps(["sh", "-c", f"echo {word} >> {self.log}; {then}"])
 
     def logged(self) -> list[str]:
         return self.log.read_text().splitlines()
 
-    def start(self, *words: str, **options: Any) -> subprocess.Popen[str]:
-        argv = [sys.executable, "-m", "hasteward.cli.main", *words]
+    def start(self, *arguments: str, **options: Any) -> subprocess.Popen[str]:
+        argv = [sys.executable, "-m", "hasteward.cli.main", *arguments]
         return subprocess.Popen(argv, env=self.environment, text=True, **options)
 
-    def __call__(self, *words: str) -> subprocess.CompletedProcess[str]:
-        with self.start(*words, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+    def __call__(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        with self.start(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             out, err = process.communicate()
-        return subprocess.CompletedProcess(words, process.returncode, out, err)
+        return subprocess.CompletedProcess(arguments, process.returncode, out, err)
 
-    def data(self, *words: str) -> Any:
-        return json.loads(self(*words, "--output", "json").stdout)["data"]
+    def data(self, *arguments: str) -> Any:
+        """Run a command, and return the `data` of its JSON output."""
+        result = self(*arguments, "--output", "json")
+        return json.loads(result.stdout)["data"]
 
     def ended(self) -> int:
-        """The number of jobs and clusters that have a history."""
-        return len(list((self.folder / "state" / "hasteward" / "jobs").glob("[!.]*")))
+        """Return how many pairs of job and cluster have a history."""
+        histories = self.folder / "state" / "hasteward" / "jobs"
+        return len(list(histories.glob("[!.]*")))
 
 
 def until(condition: Callable[[], object], process: subprocess.Popen[str] | None = None) -> None:
-    """Wait for the condition, while the process lives."""
+    """Wait until the condition is true. Fail if the process exits first."""
     while not condition():
         assert process is None or process.poll() is None
         time.sleep(0.05)

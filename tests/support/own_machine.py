@@ -12,61 +12,71 @@ from contextlib import suppress
 from pathlib import Path
 
 NOBODY = 65534
-#: hidden, because `config init` would ask them
-_CONTAINER_PROGRAMS = [os.path.realpath(one) for one in map(shutil.which, ("docker", "podman")) if one]
+#: These programs are hidden, because `config init` would list this machine's containers with them.
+_CONTAINER_PROGRAMS = [os.path.realpath(path) for path in map(shutil.which, ("docker", "podman")) if path]
 
 
 class Machine:
-    """Only `folder` can be written; its ``etc`` is /etc, and so are ``srv`` and ``mnt`` if they exist. The
-    user is root or nobody, as `uid` says.
+    """A sandbox in which only `folder` is writable. `uid` makes its user root or nobody.
+
+    The subfolder ``etc`` is mounted at /etc, and ``srv`` and ``mnt``, if they exist, at /srv and /mnt.
     """
 
     def __init__(self, folder: Path, uid: int = 0, name: str = "Web1.lan") -> None:
         self._name = name
-        self.folder, self.etc, self.home, self._uid = folder, folder / "etc", folder / "home", uid
-        for one in (self.etc / "alternatives", self.home):
-            one.mkdir(parents=True)
-        accounts = (
-            f"{name}:x:{n}:{n}::{self.home}:/bin/sh\n" for name, n in (("root", 0), ("nobody", NOBODY))
-        )
-        (self.etc / "passwd").write_text("".join(accounts))
+        self._uid = uid
+        self.folder = folder
+        self.etc = folder / "etc"
+        self.home = folder / "home"
+        (self.etc / "alternatives").mkdir(parents=True)
+        self.home.mkdir(parents=True)
+        root_account = f"root:x:0:0::{self.home}:/bin/sh\n"
+        nobody_account = f"nobody:x:{NOBODY}:{NOBODY}::{self.home}:/bin/sh\n"
+        (self.etc / "passwd").write_text(root_account + nobody_account)
         path = f"{Path(sys.executable).parent}:{os.environ['PATH']}:/usr/sbin"
         self.environment = {"PATH": path, "HOME": str(self.home), "TMPDIR": str(folder), "LANG": "C.UTF-8"}
 
     def _box(self) -> list[str | Path]:
-        disks = [path for path in (self.folder / "srv", self.folder / "mnt") if path.exists()]
-        return [
-            *("bwrap", "--unshare-all", "--die-with-parent", "--uid", str(self._uid)),
-            *("--hostname", self._name),
-            *("--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/run"),
-            *("--bind", self.folder, self.folder, "--bind", self.etc, "/etc", "--chdir", self.folder),
-            *("--ro-bind-try", "/etc/alternatives", "/etc/alternatives"),
-            *(word for one in _CONTAINER_PROGRAMS for word in ("--ro-bind", "/dev/null", one)),
-            *(word for disk in disks for word in ("--bind", disk, f"/{disk.name}")),
-        ]
+        """Return the command prefix that runs a program in the sandbox."""
+        argv: list[str | Path] = ["bwrap", "--unshare-all", "--die-with-parent"]
+        argv += ["--uid", str(self._uid), "--hostname", self._name]
+        argv += ["--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/run"]
+        argv += ["--bind", self.folder, self.folder, "--bind", self.etc, "/etc", "--chdir", self.folder]
+        argv += ["--ro-bind-try", "/etc/alternatives", "/etc/alternatives"]
+        for program in _CONTAINER_PROGRAMS:
+            argv += ["--ro-bind", "/dev/null", program]
+        for disk in (self.folder / "srv", self.folder / "mnt"):
+            if disk.exists():
+                argv += ["--bind", disk, f"/{disk.name}"]
+        return argv
 
     def run(self, *argv: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
-        command, environment = [*self._box(), *argv], self.environment | variables
+        command = [*self._box(), *argv]
+        environment = self.environment | variables
         return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 
     def at_a_terminal(self, script: str, answers: Mapping[str, str]) -> str:
-        """All that a script prints, whose questions are answered. Each of its commands has to succeed."""
-        ours, theirs = pty.openpty()
-        environment, said = self.environment | {"TERM": "dumb", "COLUMNS": "200"}, ""
-        streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+        """Run a script at a terminal, answer its prompts, and return its output. No command may fail."""
+        our_end, shell_end = pty.openpty()
+        environment = self.environment | {"TERM": "dumb", "COLUMNS": "200"}
+        output = ""
+        streams = dict.fromkeys(("stdin", "stdout", "stderr"), shell_end)
         argv = [*self._box(), "sh", "-ec", script]
         with subprocess.Popen(argv, env=environment, start_new_session=True, **streams) as shell:
-            os.close(theirs)
-            with os.fdopen(ours, "r+b", buffering=0) as terminal, suppress(OSError):  # as it is closed
-                while piece := terminal.read(4096):
-                    said += piece.decode(errors="replace").replace("\r", "")
-                    for question in filter(said.endswith, answers):
-                        terminal.write(f"{answers[question]}\n".encode())
-        assert shell.returncode == 0, said
-        return said
+            os.close(shell_end)
+            # Reading raises OSError once the shell has closed the terminal.
+            with os.fdopen(our_end, "r+b", buffering=0) as terminal, suppress(OSError):
+                while chunk := terminal.read(4096):
+                    output += chunk.decode(errors="replace").replace("\r", "")
+                    for prompt, answer in answers.items():
+                        if output.endswith(prompt):
+                            terminal.write(f"{answer}\n".encode())
+        assert shell.returncode == 0, output
+        return output
 
     def hasteward(self, *argv: str | Path, status: int = 0, **variables: str) -> str:
-        """All that it prints."""
-        done = self.run("hasteward", *argv, **variables)
-        assert done.returncode == status, done.stdout + done.stderr
-        return done.stdout + done.stderr
+        """Run hasteward, assert its exit status, and return its standard output and standard error."""
+        result = self.run("hasteward", *argv, **variables)
+        output = result.stdout + result.stderr
+        assert result.returncode == status, output
+        return output

@@ -24,7 +24,7 @@ _VOLATILE = (
 
 @dataclass
 class Step:
-    """A command as it is typed, the status it must end with, the lines of output that are shown."""
+    """A command of a page, with the exit status and the lines of output that the page shows."""
 
     command: str
     status: int = 0
@@ -32,15 +32,17 @@ class Step:
 
 
 def steps(page: str) -> Iterator[Step]:
-    """Every command of the page's console blocks; ``> `` continues the one before."""
+    """Yield the commands of the page's console blocks. A line with ``> `` continues a command."""
     for block in _CONSOLE.findall(page):
         step = Step("")
         for line in block.splitlines():
             if line.startswith("$ "):
                 if step.command:
                     yield step
-                found = _STATUS.search(line)
-                step = Step(_STATUS.sub("", line[2:]), int(found[1]) if found else 0)
+                comment = _STATUS.search(line)
+                status = int(comment[1]) if comment else 0
+                command = _STATUS.sub("", line.removeprefix("$ "))
+                step = Step(command, status)
             elif line.startswith("> ") and not step.shown:
                 step.command += "\n" + line[2:]
             elif line not in {"...", ""}:
@@ -64,13 +66,15 @@ def typed_in(
     seconds: float = 240,
 ) -> tuple[list[int], list[str]]:
     """Run the commands in one shell; returns their exit codes and outputs, partial ones on timeout."""
-    mark = f"--{secrets.token_hex(8)}"
-    script = "".join(["exec 2>&1\n", *(f"{command}\necho {mark} $?\n" for command in commands)])
-    with (folder / "said").open("w+", encoding="utf-8") as said:
+    marker = f"--{secrets.token_hex(8)}"
+    script = "exec 2>&1\n"
+    for command in commands:
+        script += f"{command}\necho {marker} $?\n"
+    with (folder / "said").open("w+", encoding="utf-8") as log:
         process = subprocess.Popen(
             [interpreter, "-c", script],
             stdin=subprocess.DEVNULL,
-            stdout=said,
+            stdout=log,
             cwd=folder,
             env=environment,
             start_new_session=True,
@@ -80,22 +84,25 @@ def typed_in(
         except subprocess.TimeoutExpired:
             os.killpg(process.pid, signal.SIGKILL)
             process.wait()
-        said.seek(0)
-        parts = re.split(rf"^{mark} (\d+)\n", said.read(), flags=re.MULTILINE)
-    return [int(status) for status in parts[1::2]], parts[:-1:2]
+        log.seek(0)
+        parts = re.split(rf"^{marker} (\d+)\n", log.read(), flags=re.MULTILINE)
+    # Outputs and statuses alternate. The last part is whatever follows the last marker.
+    outputs = parts[:-1:2]
+    statuses = [int(status) for status in parts[1::2]]
+    return statuses, outputs
 
 
-def untrue(found: Sequence[Step], outputs: Sequence[str]) -> Iterator[str]:
+def untrue(page_steps: Sequence[Step], outputs: Sequence[str]) -> Iterator[str]:
     """Yield each line that the page shows but the command did not print."""
-    for step, output in zip(found, outputs, strict=True):
-        real = {_stable(line) for line in output.splitlines()}
+    for step, output in zip(page_steps, outputs, strict=True):
+        printed = {_normalize(line) for line in output.splitlines()}
         for line in step.shown:
-            if _stable(line) not in real:
+            if _normalize(line) not in printed:
                 yield f"$ {step.command}: {line}"
 
 
-def _stable(line: str) -> str:
-    """The line without what differs from run to run."""
-    for pattern, instead in _VOLATILE:
-        line = pattern.sub(instead, line)
+def _normalize(line: str) -> str:
+    """Return the line with placeholders for the values that differ from run to run."""
+    for pattern, replacement in _VOLATILE:
+        line = pattern.sub(replacement, line)
     return line.strip()

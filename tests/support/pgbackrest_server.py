@@ -26,7 +26,7 @@ def eventually(condition: Callable[[], object]) -> None:
 
 @dataclass
 class ArchivingPostgres:
-    """Its superuser is trusted on the socket in `folder`. `prefix` is for ``--via``."""
+    """A server that trusts its superuser on the socket in `folder`. `prefix` is for ``--via``."""
 
     programs: Path
     folder: Path
@@ -46,15 +46,15 @@ class ArchivingPostgres:
     def run(self, *argv: str | Path, text: str = "") -> str:
         """Run a program as the server's user."""
         command = [*AS_OWNER, *self.prefix, "PGUSER=postgres", *argv]
-        done = subprocess.run(command, input=text, capture_output=True, text=True, cwd="/", check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout.strip()
+        result = subprocess.run(command, input=text, capture_output=True, text=True, cwd="/", check=False)
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout.strip()
 
     def psql(self, text: str, database: str = "postgres") -> str:
         return self.run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-d", database, text=text)
 
     def now(self) -> str:
-        """The time, as ``--at`` takes it."""
+        """Return the server's time in the format of ``--at``."""
         return self.psql("SELECT to_json(clock_timestamp())").strip('"')
 
     def start(self) -> None:
@@ -65,7 +65,7 @@ class ArchivingPostgres:
         self.run("pg_ctl", "-D", self.data, "-m", mode, "-w", "stop")
 
     def base_backup(self) -> None:
-        """Returns in the next second, because pgBackRest records whole ones."""
+        """Take a full backup, and wait for the next second, because pgBackRest records whole seconds."""
         self.run(*self.pgbackrest, "--type=full", "backup")
         time.sleep(1 - time.time() % 1)
 
@@ -76,13 +76,13 @@ class ArchivingPostgres:
         return name
 
     def archived(self, name: str) -> Path:
-        """That file in the repository."""
+        """Return the path of an archived WAL file in the repository."""
         (path,) = (path for path in (self.folder / "repo").rglob(f"{name}*") if path.suffix != ".backup")
         return path
 
     @contextmanager
     def abandoned(self) -> Iterator[None]:
-        """What the block commits is archived, but lost: a standby without it takes over."""
+        """Archive the block's commits, then lose them by promoting a standby that does not have them."""
         self.run("pg_basebackup", "-D", self.folder / "standby", "--checkpoint=fast", "--no-sync")
         yield
         self.archive()
@@ -112,8 +112,8 @@ def archiving_postgres(programs: Path, *initdb: str, below: str = "/tmp") -> Ite
         f"archive_mode=on\narchive_command='{' '.join(server.pgbackrest)} archive-push %p'\n"
     )
     try:
-        usual = ("-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "--no-sync")
-        server.run("initdb", "-D", server.data, *usual, *initdb)
+        default_options = ("-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "--no-sync")
+        server.run("initdb", "-D", server.data, *default_options, *initdb)
         for name in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
             (server.data / name).rename(folder / name)
         server.run("mkdir", folder / "logs", folder / "spool")

@@ -10,7 +10,7 @@ from hasteward.testing.entry import FakeEntryPoint
 
 
 class Planner:
-    """`engine` is the plugin as core loads it; `acts` are those of its last plan of a repair."""
+    """Wraps a plugin: `engine` is the loaded engine, and `acts` are the acts of its last repair plan."""
 
     def __init__(self, plugin: Any) -> None:
         self.acts: list[Act] = []
@@ -30,5 +30,5 @@ class Planner:
         return [act.kind for act in self.acts]
 
     def members(self, kind: str) -> list[str]:
-        """On whom the acts of this kind are done, in their order."""
+        """Return the member of each act of this kind, in the plan's order."""
         return [act.member for act in self.acts if act.kind == kind]

@@ -20,12 +20,15 @@ from hasteward_lab.state import LabError
 
 CLUSTER = ("-e", "cnpg", "-c", "pg", "-n", "db")
 COMMANDS = (("triage",), ("triage", "--deep"), ("repair", "--dry-run"))
-HEALTHY, HIBERNATION = "Cluster in healthy state", "cnpg.io/hibernation"
+HEALTHY = "Cluster in healthy state"
+HIBERNATION = "cnpg.io/hibernation"
 #: The acceptable exit codes of a triage or repair.
-ENDS = {0, 20, 21}
-SETTLES_WITHIN, ENDS_WITHIN = 300.0, 300.0
+ACCEPTABLE_EXITS = {0, 20, 21}
+#: timeouts in seconds, for a change and for a run
+SETTLES_WITHIN = 300.0
+ENDS_WITHIN = 300.0
 #: Throttle clones to ten seconds or more, so that runs can observe one.
-RATE = {"lab.hasteward/clone-rate": "5M"}
+CLONE_RATE = {"lab.hasteward/clone-rate": "5M"}
 BULK = "CREATE TABLE bulk AS SELECT repeat(md5(n::text), 30) AS t FROM generate_series(1, 60000) AS n"
 #: A client that writes continuously in one session and reconnects when it is lost.
 WRITER = r"""
@@ -59,28 +62,29 @@ class Look:
     ended: float
     code: int
     answer: dict[str, Any]
-    said: str
+    stderr: str
 
     @property
     def report(self) -> dict[str, Any]:
-        """The triage that was made, by whatever command."""
+        """The triage report: the result of `triage`, or the state that `repair` began with."""
         data = self.answer.get("data") or {}
-        found: dict[str, Any] = data if "members" in data else data.get("before") or {}
-        return found
+        if "members" in data:
+            return data
+        return data.get("before") or {}
 
     def __str__(self) -> str:
-        words = [error["message"] for error in self.answer.get("errors") or ()]
-        words += [self.report.get("authorityReason", "")]
-        words += [
+        details = [error["message"] for error in self.answer.get("errors") or ()]
+        details += [self.report.get("authorityReason", "")]
+        details += [
             f"{row['member']} {row['health']}, {row['remediation']}: {row['reason']} {row['evidence']}"
             for row in self.report.get("members", ())
             if row["health"] != "healthy"
         ]
-        words += [f"{row['summary']} -> {row['remedy']}" for row in self.report.get("diagnoses", ())]
+        details += [f"{row['summary']} -> {row['remedy']}" for row in self.report.get("diagnoses", ())]
         moment = f"{self.after:.1f} s into a {self.during}"
-        took = f"{self.ended - self.began:.1f} s"
-        told = " | ".join(word for word in words if word)
-        return f"{moment}: {' '.join(self.command)}: exit {self.code} after {took}: {told}"
+        duration = f"{self.ended - self.began:.1f} s"
+        summary = " | ".join(detail for detail in details if detail)
+        return f"{moment}: {' '.join(self.command)}: exit {self.code} after {duration}: {summary}"
 
 
 @dataclass(frozen=True)
@@ -92,27 +96,27 @@ class Writes:
 
     def all_failed(self, began: float, ended: float) -> bool:
         """Whether writes were attempted in the interval and all of them failed."""
-        return any(began <= at <= ended for at in self.failed) and not any(
-            began <= at <= ended for at in self.succeeded
-        )
+        any_failed = any(began <= timestamp <= ended for timestamp in self.failed)
+        any_succeeded = any(began <= timestamp <= ended for timestamp in self.succeeded)
+        return any_failed and not any_succeeded
 
 
 def faults(look: Look, writes: Writes) -> list[str]:
     """List what the run reported wrongly about a healthy cluster in transition."""
     data = look.answer.get("data") or {}
     codes = {error["code"] for error in look.answer.get("errors") or ()}
-    remedies = [row["remedy"] for row in look.report.get("diagnoses", ())]
+    remedies = [diagnosis["remedy"] for diagnosis in look.report.get("diagnoses", ())]
     steps = (data.get("plan") or {}).get("steps", ())
-    found = []
-    if "gate.leader_not_primary" in codes or any("promote" in text for text in (*remedies, look.said)):
-        found.append("advises a promotion")
+    problems = []
+    if "gate.leader_not_primary" in codes or any("promote" in text for text in (*remedies, look.stderr)):
+        problems.append("advises a promotion")
     if any(step["reversal"] != "read-only" for step in steps):
-        found.append("would treat: " + "; ".join(step["text"] for step in steps))
+        problems.append("would treat: " + "; ".join(step["text"] for step in steps))
     if data.get("healthy") and writes.all_failed(look.began, look.ended):
-        found.append("says healthy while every write failed")
-    if look.code not in ENDS:
-        found.append("fails")
-    return found
+        problems.append("says healthy while every write failed")
+    if look.code not in ACCEPTABLE_EXITS:
+        problems.append("fails")
+    return problems
 
 
 @dataclass
@@ -123,13 +127,13 @@ class Watched:
     hasteward: Hasteward
     #: preforked runs start faster, so that more fit into a change
     forks: Forks
-    rolls: random.Random
+    rng: random.Random
     looks: list[Look] = field(default_factory=list)
 
     def begin(self) -> None:
         """Load data and start the writing client."""
         lab = self.lab
-        lab.client.call("PATCH", lab.cluster_path, {"metadata": {"annotations": RATE}})
+        lab.client.call("PATCH", lab.cluster_path, {"metadata": {"annotations": CLONE_RATE}})
         lab.psql(lab.primary, BULK)
         lab.psql(lab.primary, "CHECKPOINT")
         lab.psql(lab.primary, "CREATE TABLE written (n bigserial); ALTER TABLE written OWNER TO app", "app")
@@ -145,18 +149,24 @@ class Watched:
         lab.wait(lambda: bool(self.writes().succeeded), 60)
 
     def writes(self) -> Writes:
-        """The client's writes so far, from its log."""
-        rows = [line.split() for line in self.lab.chaos.log("writer").splitlines()]
-        told = [(row[0], float(row[1])) for row in rows if len(row) == 2 and row[0] in {"ok", "no"}]
-        return Writes(*(tuple(at for word, at in told if word == wanted) for wanted in ("ok", "no")))
+        """Return the client's writes so far, from its log."""
+        succeeded = []
+        failed = []
+        for line in self.lab.chaos.log("writer").splitlines():
+            match line.split():
+                case ["ok", timestamp]:
+                    succeeded.append(float(timestamp))
+                case ["no", timestamp]:
+                    failed.append(float(timestamp))
+        return Writes(tuple(succeeded), tuple(failed))
 
     def through(self, change: Change, most: int) -> Iterator[Look]:
         """Request a change, and run up to `most` commands until it is over."""
-        change.ask(self.lab, self.rolls)
+        change.ask(self.lab, self.rng)
         begun = time.monotonic()
         for number in range(most):
             # Start the first run at a random moment, and later ones soon after, because each takes a while.
-            time.sleep(self.rolls.uniform(0, 3 if number else 15))
+            time.sleep(self.rng.uniform(0, 3 if number else 15))
             if change.over(self.lab):
                 return
             yield self.look(change.name, time.monotonic() - begun)
@@ -166,22 +176,24 @@ class Watched:
         try:
             self.lab.wait(lambda: change.over(self.lab), SETTLES_WITHIN)
         except LabError as error:
-            states = {row["metadata"]["name"]: row.get("status") for row in self.lab.get("pods")}
+            states = {pod["metadata"]["name"]: pod.get("status") for pod in self.lab.get("pods")}
             status = self.lab.cluster_object()["status"]
             raise LabError(
                 f"{change.name}: {error}; after {len(self.looks)} looks: {status} {states}"
             ) from error
 
     def look(self, during: str, after: float) -> Look:
-        """Run one of the commands."""
-        command, folder = self.rolls.choice(COMMANDS), self.hasteward.folder
+        """Run a random command, and record and return its result."""
+        command = self.rng.choice(COMMANDS)
+        folder = self.hasteward.folder
         argv = [*command, *CLUSTER, "--output", "json"]
         began = time.time()
-        run = self.forks.start(argv, self.hasteward.environment, folder, None)
-        code, ended = self.forks.wait(run, ENDS_WITHIN), time.time()
+        pid = self.forks.start(argv, self.hasteward.environment, folder, None)
+        code = self.forks.wait(pid, ENDS_WITHIN)
+        ended = time.time()
         answer = json.loads((folder / "out").read_text(encoding="utf-8") or "{}")
-        said = (folder / "err").read_text(encoding="utf-8")
-        self.looks.append(Look(during, after, command, began, ended, code, answer, said))
+        stderr = (folder / "err").read_text(encoding="utf-8")
+        self.looks.append(Look(during, after, command, began, ended, code, answer, stderr))
         return self.looks[-1]
 
 
@@ -193,8 +205,9 @@ def replicas(lab: Lab) -> list[str]:
 
 def settled(lab: Lab) -> bool:
     """Whether all instances that are asked for are ready and stream."""
-    body = lab.cluster_object()
-    status, members = body["status"], body["spec"]["instances"]
+    cluster = lab.cluster_object()
+    status = cluster["status"]
+    members = cluster["spec"]["instances"]
     counts = {status["instances"], status["readyInstances"], members}
     if status["phase"] != HEALTHY or len(counts) > 1 or status["currentPrimary"] != status["targetPrimary"]:
         return False
@@ -207,24 +220,24 @@ def settled(lab: Lab) -> bool:
     return int(streams) == members - 1
 
 
-def _hibernates(lab: Lab) -> bool:
-    rows = lab.cluster_object()["status"]["conditions"]
-    return any(row["type"] == HIBERNATION and row["status"] == "True" for row in rows)
+def _is_hibernated(lab: Lab) -> bool:
+    conditions = lab.cluster_object()["status"]["conditions"]
+    return any(condition["type"] == HIBERNATION and condition["status"] == "True" for condition in conditions)
 
 
-def _clone(lab: Lab, rolls: random.Random) -> None:
-    path = f"/api/v1/namespaces/{lab.namespace}/pods/{rolls.choice(replicas(lab))}"
+def _clone(lab: Lab, rng: random.Random) -> None:
+    path = f"/api/v1/namespaces/{lab.namespace}/pods/{rng.choice(replicas(lab))}"
     lab.client.call("PATCH", path, {"metadata": {"annotations": {"alpha.cnpg.io/unrecoverable": "true"}}})
 
 
 def _scale(members: int) -> Callable[[Lab, random.Random], None]:
-    return lambda lab, _rolls: lab.client.call("PATCH", lab.cluster_path, {"spec": {"instances": members}})
+    return lambda lab, _rng: lab.client.call("PATCH", lab.cluster_path, {"spec": {"instances": members}})
 
 
-def _fail_over(lab: Lab, rolls: random.Random) -> None:
+def _fail_over(lab: Lab, rng: random.Random) -> None:
     """Delete the primary's pod or kill its server."""
     primary = lab.primary
-    if rolls.random() < 0.5:
+    if rng.random() < 0.5:
         lab.delete_pod(primary, grace=0)
     else:
         lab.kill(primary)
@@ -234,19 +247,19 @@ def _fail_over(lab: Lab, rolls: random.Random) -> None:
 CHANGES = (
     (Change("clone", _clone, settled),),
     (Change("scale-up", _scale(4), settled), Change("scale-down", _scale(3), settled)),
-    (Change("switchover", lambda lab, rolls: lab.promote(rolls.choice(replicas(lab))), settled),),
+    (Change("switchover", lambda lab, rng: lab.promote(rng.choice(replicas(lab))), settled),),
     (Change("failover", _fail_over, settled),),
-    (Change("rolling restart", lambda lab, _rolls: lab.restart(), settled),),
-    (Change("restart in place", lambda lab, _rolls: lab.restart(lab.primary), settled),),
+    (Change("rolling restart", lambda lab, _rng: lab.restart(), settled),),
+    (Change("restart in place", lambda lab, _rng: lab.restart(lab.primary), settled),),
     (
-        Change("hibernation", lambda lab, _rolls: lab.annotate(hibernation="on"), _hibernates),
-        Change("waking", lambda lab, _rolls: lab.annotate(hibernation="off"), settled),
+        Change("hibernation", lambda lab, _rng: lab.annotate(hibernation="on"), _is_hibernated),
+        Change("waking", lambda lab, _rng: lab.annotate(hibernation="off"), settled),
     ),
 )
 
 
-def rounds(rolls: random.Random) -> Iterator[Change]:
+def rounds(rng: random.Random) -> Iterator[Change]:
     """Yield changes forever."""
     while True:
-        for together in rolls.sample(CHANGES, len(CHANGES)):
-            yield from together
+        for group in rng.sample(CHANGES, len(CHANGES)):
+            yield from group

@@ -22,7 +22,7 @@ from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_lab.repository import write_repository
 
 PASSWORD = "correct horse battery"
-TOOLS = Path(__file__).parents[2] / ".tools" / "bin" / "restic"
+_FETCHED_RESTIC = Path(__file__).parents[2] / ".tools" / "bin" / "restic"
 TAGS = SnapshotTags(
     engine="cnpg", cluster="pg", namespace="shop", type="backup", job="j1", run="r1", proof="commit-1"
 )
@@ -30,7 +30,7 @@ TAGS = SnapshotTags(
 
 @pytest.fixture(scope="session")
 def program() -> ResticProgram:
-    return find_program(shutil.which("restic") or str(TOOLS))
+    return find_program(shutil.which("restic") or str(_FETCHED_RESTIC))
 
 
 @pytest.fixture(scope="session")
@@ -40,29 +40,32 @@ def scratch(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="session")
 def environment(scratch: Path) -> dict[str, str]:
-    """What our repositories get beyond the tests' own environment."""
+    """The environment variables that restic gets in addition to those of the tests."""
     return {"XDG_CACHE_HOME": str(scratch / "cache")}
 
 
 @pytest.fixture(scope="session")
 def cheap_repository() -> Callable[[Path, str], Path]:
-    """Makes an empty one that opens quickly."""
+    """A function that creates an empty repository whose key is cheap to derive."""
     return write_repository
 
 
 @pytest.fixture(scope="session")
 def template(cheap_repository: Callable[[Path, str], Path], scratch: Path) -> Path:
+    """The empty repository that each test copies."""
     return cheap_repository(scratch / "template", PASSWORD)
 
 
 @pytest.fixture
 def location(template: Path, tmp_path: Path) -> Path:
-    """A fresh, empty repository."""
+    """The path of a fresh, empty repository."""
     return Path(shutil.copytree(template, tmp_path / "repository"))
 
 
 @pytest.fixture(scope="session")
 def open_at(program: ResticProgram, environment: dict[str, str]) -> Callable[..., ResticRepository]:
+    """A function that returns the restic adapter for a location."""
+
     def make(
         location: object,
         *,
@@ -84,19 +87,20 @@ def repository(open_at: Callable[..., ResticRepository], location: Path) -> Rest
 
 @pytest.fixture
 def by_hand(program: ResticProgram, location: Path, environment: dict[str, str]) -> Callable[..., str]:
-    """Run restic as somebody else would."""
+    """A function that runs restic on the repository without our adapter, and returns its output."""
 
     def run(*arguments: str) -> str:
-        env = {"RESTIC_PASSWORD": PASSWORD, "RESTIC_REPOSITORY": str(location)}
-        return subprocess.run(
-            [program.path, *arguments],
-            env={**os.environ, **environment, **env},
-            check=True,
-            capture_output=True,
-            text=True,
-        ).stdout
+        variables = _restic_environment(location, environment)
+        result = subprocess.run(
+            [program.path, *arguments], env=variables, check=True, capture_output=True, text=True
+        )
+        return result.stdout
 
     return run
+
+
+def _restic_environment(location: Path, environment: dict[str, str]) -> dict[str, str]:
+    return {**os.environ, **environment, "RESTIC_PASSWORD": PASSWORD, "RESTIC_REPOSITORY": str(location)}
 
 
 def _locks(location: Path) -> list[Path]:
@@ -104,23 +108,19 @@ def _locks(location: Path) -> list[Path]:
 
 
 @pytest.fixture
-def pruning(program: ResticProgram, location: Path, environment: dict[str, str]) -> Iterator[int]:
-    """The process id of a prune that is stopped while it holds its exclusive lock."""
-    env = {"RESTIC_PASSWORD": PASSWORD, "RESTIC_REPOSITORY": str(location)}
-    child = subprocess.Popen(
-        [program.path, "prune"], env={**os.environ, **environment, **env}, stdout=subprocess.DEVNULL
-    )
+def pruning(repository: ResticRepository, location: Path) -> Iterator[int]:
+    """The process id of a prune of ours that is stopped while it holds its exclusive lock."""
+    prune = repository.launcher.start(["prune"])
     try:
-        # restic looks at its lock a second time 200 ms after making it, which is our moment
+        # restic waits 200 ms after it has created its lock, which is enough time to stop it.
         while not _locks(location):
-            assert child.poll() is None
+            assert not prune.gone
             time.sleep(0.001)
-        child.send_signal(signal.SIGSTOP)
+        os.kill(prune.pid, signal.SIGSTOP)
         assert _locks(location)
-        yield child.pid
+        yield prune.pid
     finally:
-        child.kill()
-        child.wait()
+        prune.kill()
 
 
 @pytest.fixture(scope="session")
@@ -130,28 +130,32 @@ def tags() -> SnapshotTags:
 
 @pytest.fixture
 def saved_files() -> Callable[[Path], int]:
-    """How many snapshots a repository's own directory holds: no program is asked."""
+    """A function that counts the snapshot files of a repository, without running restic."""
     return lambda location: sum(1 for _ in (location / "snapshots").iterdir())
 
 
 class Processes:
-    """What /proc knows of the restics of one repository and their helpers."""
+    """Finds restic processes and their helpers in /proc."""
 
     def groups(self, location: object) -> set[int]:
-        wanted = f"RESTIC_REPOSITORY={location}\0".encode()
-        return {self._group(pid) for pid in self._pids() if wanted in self._read(pid, "environ")} - {0}
+        """Return the process groups that work on the repository at `location`."""
+        variable = f"RESTIC_REPOSITORY={location}\0".encode()
+        groups = {self._group(pid) for pid in self._pids() if variable in self._read(pid, "environ")}
+        return groups - {0}
 
     def members(self, groups: set[int]) -> list[int]:
+        """Return the ids of the live processes in these groups."""
         return [pid for pid in self._pids() if self._group(pid) in groups]
 
     def wait_until_gone(self, groups: set[int], seconds: float = 10) -> list[int]:
-        end = time.monotonic() + seconds
-        while (left := self.members(groups)) and time.monotonic() < end:
+        """Wait for the groups to exit, and return the ids of the processes that still run."""
+        deadline = time.monotonic() + seconds
+        while (survivors := self.members(groups)) and time.monotonic() < deadline:
             time.sleep(0.02)
-        return left
+        return survivors
 
     def told(self, pid: int) -> bytes:
-        """Everything that others can read of its start."""
+        """Return a process's arguments and environment, which other processes can read."""
         return self._read(pid, "cmdline") + self._read(pid, "environ")
 
     def _pids(self) -> list[int]:
@@ -164,9 +168,12 @@ class Processes:
             return b""
 
     def _group(self, pid: int) -> int:
-        """Its process group; 0 for one that is gone or only waits to be reaped."""
+        """Return the group of a process, or 0 if the process has exited or is a zombie."""
+        # The format is "PID (NAME) STATE PARENT GROUP ...".
         fields = self._read(pid, "stat").rpartition(b") ")[2].split()
-        return 0 if not fields or fields[0] == b"Z" else int(fields[2])
+        if not fields or fields[0] == b"Z":
+            return 0
+        return int(fields[2])
 
 
 @pytest.fixture(scope="session")
@@ -176,10 +183,10 @@ def processes() -> Processes:
 
 @contextmanager
 def file_system(options: str) -> Iterator[Path]:
-    """A tmpfs that only one sleeping process has mounted; others reach it through /proc."""
-    own = ["unshare", "--mount"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--mount"]
+    """Mount a tmpfs in the namespace of a sleeping process, and yield its path through /proc."""
+    unshare = ["unshare", "--mount"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--mount"]
     script = f"mount -t tmpfs -o {options} none /mnt && echo mounted && exec sleep 900"
-    holder = subprocess.Popen([*own, "sh", "-c", script], stdout=subprocess.PIPE, text=True)
+    holder = subprocess.Popen([*unshare, "sh", "-c", script], stdout=subprocess.PIPE, text=True)
     assert holder.stdout is not None
     try:
         assert holder.stdout.readline() == "mounted\n"
@@ -192,19 +199,19 @@ def file_system(options: str) -> Iterator[Path]:
 
 @pytest.fixture
 def small_file_system() -> Iterator[Path]:
-    """One of 6 MiB."""
+    """A file system of 6 MiB."""
     with file_system("size=6m") as directory:
         yield directory
 
 
 @pytest.fixture
 def small_repository(template: Path, small_file_system: Path) -> Path:
-    """A repository on it."""
+    """An empty repository on the small file system."""
     return Path(shutil.copytree(template, small_file_system / "repository"))
 
 
 @pytest.fixture
 def read_only() -> Iterator[Path]:
-    """A directory in which nobody can write, root neither."""
+    """A directory in which not even root can write."""
     with file_system("ro") as directory:
         yield directory

@@ -34,7 +34,8 @@ class Mailbox:
             return "451 try later"
         message: Any = email.message_from_bytes(envelope.content, policy=email.policy.default)
         self.messages.append(message)
-        self.received.append((message["Subject"], message.get_body().get_content().replace("\r\n", "\n")))
+        text = message.get_body().get_content().replace("\r\n", "\n")
+        self.received.append((message["Subject"], text))
         return "250 OK"
 
 
@@ -63,7 +64,8 @@ class _Handler(BaseHTTPRequestHandler):
     server: Inbox
 
     def do_POST(self) -> None:
-        self.server.received.append((self.path, self.rfile.read(int(self.headers["Content-Length"]))))
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.received.append((self.path, body))
         self.send_response(self.server.status)
         self.end_headers()
 

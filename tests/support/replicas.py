@@ -20,7 +20,7 @@ from hasteward.cli.main import main
 
 
 class Replicas:
-    """The running processes by the port of their metrics."""
+    """Starts and stops replicas of the operator, which are identified by their metrics port."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
@@ -28,7 +28,8 @@ class Replicas:
 
     def start(self) -> None:
         """Start another replica."""
-        port, folder = free_port(), self._site.folder
+        port = free_port()
+        folder = self._site.folder
         environment = os.environ | {"KUBECONFIG": str(self._site.lab.kubeconfig), "HOME": str(folder)}
         argv = [
             sys.executable,
@@ -44,12 +45,13 @@ class Replicas:
             self._running[port] = subprocess.Popen(argv, env=environment, stdout=log, stderr=log)
 
     def leader(self) -> int:
-        """The port of the one that leads, 0 if none does."""
+        """Return the leader's port, or 0 unless exactly one replica leads."""
         leading = []
         for port, process in self._running.items():
             assert process.poll() is None, self.words()
             with suppress(OSError):
-                leading += [port] if metrics(port).get("leader") else []
+                if metrics(port).get("leader"):
+                    leading.append(port)
         return leading[0] if len(leading) == 1 else 0
 
     def end_leader(self, by: signal.Signals) -> int:

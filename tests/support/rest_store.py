@@ -26,12 +26,12 @@ def none(_method: str, _path: str) -> int:
 
 
 class Store(ThreadingHTTPServer):
-    """Listens on a port of its own of 127.0.0.1."""
+    """Serves the repository in `folder` on a free port of 127.0.0.1."""
 
     daemon_threads = True
 
     def __init__(self, folder: Path) -> None:
-        super().__init__(("127.0.0.1", 0), _Request)
+        super().__init__(("127.0.0.1", 0), _Handler)
         self.folder = folder
         self.trouble: Trouble = none
 
@@ -44,7 +44,7 @@ class Store(ThreadingHTTPServer):
         """Ignore errors from killed clients."""
 
 
-class _Request(BaseHTTPRequestHandler):
+class _Handler(BaseHTTPRequestHandler):
     server: Store
     protocol_version = "HTTP/1.1"
     error_content_type: ClassVar[str] = "text/plain"
@@ -57,7 +57,7 @@ class _Request(BaseHTTPRequestHandler):
             case status if status == CUT:
                 self.close_connection = True
             case status:
-                self._say(status)
+                self._respond(status)
 
     do_GET = do_HEAD = do_POST = do_DELETE = _answer  # noqa: N815 (what http.server calls them)
 
@@ -65,30 +65,36 @@ class _Request(BaseHTTPRequestHandler):
         kind, _, name = self.path.strip("/").partition("/")
         folder = self.server.folder / kind
         if folder.is_dir() and not name:
-            self._say(200, json.dumps([file.name for file in folder.rglob("*") if file.is_file()]).encode())
+            names = [file.name for file in folder.rglob("*") if file.is_file()]
+            self._respond(200, json.dumps(names).encode())
             return
-        file = folder / name[:2] / name if kind == "data" else folder / name if name else folder
+        if kind == "data":
+            file = folder / name[:2] / name
+        else:
+            file = folder / name  # `name` is empty for /config
         if self.command == "POST":
             # Write atomically.
             file.with_suffix(".part").write_bytes(body)
             file.with_suffix(".part").rename(file)
-            self._say(200)
+            self._respond(200)
         elif not file.is_file():
-            self._say(404)
+            self._respond(404)
         elif self.command == "DELETE":
             file.unlink()
-            self._say(200)
+            self._respond(200)
         else:
-            self._send(file.read_bytes())
+            self._send_file(file.read_bytes())
 
-    def _send(self, content: bytes) -> None:
-        wanted = re.fullmatch(r"bytes=(\d+)-(\d*)", self.headers.get("Range", ""))
-        if wanted is None:
-            self._say(200, content)
-        else:
-            self._say(206, content[int(wanted[1]) : int(wanted[2]) + 1 if wanted[2] else None])
+    def _send_file(self, content: bytes) -> None:
+        byte_range = re.fullmatch(r"bytes=(\d+)-(\d*)", self.headers.get("Range", ""))
+        if byte_range is None:
+            self._respond(200, content)
+            return
+        first, last = byte_range.groups()
+        end = int(last) + 1 if last else None
+        self._respond(206, content[int(first) : end])
 
-    def _say(self, status: int, content: bytes = b"") -> None:
+    def _respond(self, status: int, content: bytes = b"") -> None:
         self.send_response(status)
         self.send_header("Content-Length", str(len(content)))
         self.end_headers()

@@ -1,4 +1,4 @@
-"""For the tests of scratch folders."""
+"""A fake server and an engine context for the tests of scratch folders."""
 
 from __future__ import annotations
 
@@ -29,14 +29,15 @@ def context(**environment: str) -> EngineContext:
     )
 
 
-def wait_for(what: Callable[[], bool]) -> None:
+def wait_for(condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + 20
-    while not what():
+    while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.05)
 
 
 def is_gone(pid: int) -> bool:
+    """Return whether a process has exited or is a zombie."""
     try:
         return ") Z " in Path(f"/proc/{pid}/stat").read_text(encoding="utf-8")
     except OSError:

@@ -37,20 +37,21 @@ class ScratchPods:
         """Run one command."""
         if "-drill-" not in pod.name:
             return self.others(pod, argv, stdin)
-        if any("/dev/tcp/" in word for word in argv):
+        if any("/dev/tcp/" in argument for argument in argv):
             return Result()  # the isolation probe: report that no member is reachable
-        folder = self.folders.get(pod.name) or self._folder(pod.name)
-        done = subprocess.run(
-            [*self.prefix, *_OWN_INPUT, *(word.replace(_SCRATCH, str(folder)) for word in argv)],
+        folder = self.folders.get(pod.name) or self._create_folder(pod.name)
+        host_argv = [argument.replace(_SCRATCH, str(folder)) for argument in argv]
+        process = subprocess.run(
+            [*self.prefix, *_OWN_INPUT, *host_argv],
             env={**self.environment, "HOME": str(folder)},
             input=stdin,
             capture_output=True,
             check=False,
             timeout=120,
         )
-        return Result(done.stdout, done.stderr, done.returncode)
+        return Result(process.stdout, process.stderr, process.returncode)
 
-    def _folder(self, name: str) -> Path:
+    def _create_folder(self, name: str) -> Path:
         folder = self.folders[name] = Path(tempfile.mkdtemp(prefix="hsp", dir="/tmp"))
         folder.chmod(0o777)
         return folder
@@ -58,8 +59,8 @@ class ScratchPods:
     def close(self) -> None:
         """Kill the servers and delete their files, as deleting a pod would."""
         for folder in self.folders.values():
-            if (pid := folder / "pid").exists():
+            if (pid_file := folder / "pid").exists():
                 with contextlib.suppress(ProcessLookupError):
-                    os.kill(int(pid.read_text()), signal.SIGKILL)
+                    os.kill(int(pid_file.read_text()), signal.SIGKILL)
             shutil.rmtree(folder, ignore_errors=True)
         self.folders.clear()

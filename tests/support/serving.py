@@ -48,35 +48,37 @@ class JumpingClock(SystemClock):
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._over: int | None = None
+        self._thread_to_interrupt: int | None = None
         if not file.exists():
-            self._write(0)
+            self._write_offset(0)
 
-    def _write(self, seconds: float) -> None:
+    def _write_offset(self, seconds: float) -> None:
         new = self._file.with_suffix(".new")
         new.write_text(str(seconds), encoding="ascii")
         new.replace(self._file)
 
     def now(self) -> datetime:
-        if self._over == threading.get_ident():
-            self._over = None
+        if self._thread_to_interrupt == threading.get_ident():
+            self._thread_to_interrupt = None
             raise KeyboardInterrupt
-        return super().now() + timedelta(seconds=float(self._file.read_text(encoding="ascii")))
+        offset = float(self._file.read_text(encoding="ascii"))
+        return super().now() + timedelta(seconds=offset)
 
     def jump(self, to: datetime) -> None:
         """Set the current time to `to`."""
-        self._write((to - datetime.now(UTC)).total_seconds())
+        self._write_offset((to - datetime.now(UTC)).total_seconds())
 
     def interrupt(self, thread: threading.Thread) -> None:
         """Raise KeyboardInterrupt in a thread the next time it reads the clock."""
-        self._over = thread.ident
+        self._thread_to_interrupt = thread.ident
 
 
 class Site:
     """A lab with the custom resources, a policy `default`, and the repositories `near` and `far`."""
 
     def __init__(self, lab: Lab, folder: Path, **policy: Any) -> None:
-        self.lab, self.folder = lab, folder
+        self.lab = lab
+        self.folder = folder
         self.api: Kubernetes = KubernetesApi(load(lab.kubeconfig).configuration)
         self.clock = JumpingClock(folder / "clock")
         self.world = World(
@@ -97,20 +99,23 @@ class Site:
         self.put(POLICIES, "default", policy)
 
     def put(self, resource: Resource, name: str, spec: Mapping[str, Any]) -> None:
+        """Create a BackupPolicy or a BackupRepository."""
         kind = {POLICIES: "BackupPolicy", REPOSITORIES: "BackupRepository"}[resource]
-        about = {"apiVersion": f"{resource.group}/{resource.version}", "kind": kind}
-        self.api.create(resource, "", {**about, "metadata": {"name": name}, "spec": dict(spec)})
+        type_meta = {"apiVersion": f"{resource.group}/{resource.version}", "kind": kind}
+        self.api.create(resource, "", {**type_meta, "metadata": {"name": name}, "spec": dict(spec)})
 
     def do(self, request: Request, world: World | None = None) -> Finished:
         """Run a request as a user would, next to the operator."""
         return run(request, world=world or self.world, confirmation=Confirmation(agreed=True))
 
     def snapshots(self, repository: str) -> list[Snapshot]:
-        """All proven backups, the oldest first."""
+        """Return the backups in a repository, the oldest first."""
         execution = Execution("get", self.world, Confirmation())
-        found = execution.repository(repository_request(self.api, repository)).snapshots()
+        request = repository_request(self.api, repository)
+        snapshots = execution.repository(request).snapshots()
         execution.release()
-        return sorted((one for one in found if one.tags.type == "backup"), key=lambda one: one.time)
+        backups = [snapshot for snapshot in snapshots if snapshot.tags.type == "backup"]
+        return sorted(backups, key=lambda backup: backup.time)
 
     def runs(self) -> list[dict[str, Any]]:
         """The ConfigMaps in which the operator records its runs."""
@@ -120,11 +125,12 @@ class Site:
 class Serving:
     """The operator in a thread of this process."""
 
-    def __init__(self, site: Site, world: World, **more: Any) -> None:
-        self.site, self.port = site, free_port()
+    def __init__(self, site: Site, world: World, **options: Any) -> None:
+        self.site = site
+        self.port = free_port()
         access = Access(site.lab.kubeconfig)
         self._request = ServeRequest(
-            JobSettings(NAMESPACE, ""), access, inside=True, metrics=self.port, health=0, pace=0.2, **more
+            JobSettings(NAMESPACE, ""), access, inside=True, metrics=self.port, health=0, pace=0.2, **options
         )
         self._world = world
         self.ended: Finished | None = None
@@ -148,25 +154,30 @@ class Serving:
     def idle(self) -> bool:
         """Whether no run is active or queued, and every finished one has its summary."""
         assert self.ended is None, self.ended
-        told = all(f"{PREFIX}summary" in one["metadata"]["annotations"] for one in self.site.runs())
-        found = self.metrics()
-        return told and not any(
-            value for name, value in found.items() if name.startswith(("tasks_running", "queue_length"))
+        all_summarized = all(
+            f"{PREFIX}summary" in record["metadata"]["annotations"] for record in self.site.runs()
         )
+        task_counts = [
+            value
+            for name, value in self.metrics().items()
+            if name.startswith(("tasks_running", "queue_length"))
+        ]
+        return all_summarized and not any(task_counts)
 
 
 def metrics(port: int) -> dict[str, float]:
     """A replica's metrics by name and labels, without the `hasteward_` prefix."""
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=20) as answer:
         text = answer.read().decode()
-    found = re.findall(r"^hasteward_(\S+(?:{.*})?) (\S+)$", text, re.MULTILINE)
-    return {name: float(value) for name, value in found}
+    samples = re.findall(r"^hasteward_(\S+(?:{.*})?) (\S+)$", text, re.MULTILINE)
+    return {name: float(value) for name, value in samples}
 
 
-def until(holds: Callable[[], bool], seconds: float, what: Callable[[], Any] = lambda: "") -> None:
-    end = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < end, what()
+def until(condition: Callable[[], bool], seconds: float, what: Callable[[], Any] = lambda: "") -> None:
+    """Wait until the condition is true. After `seconds`, fail with the message that `what` returns."""
+    deadline = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < deadline, what()
         time.sleep(0.1)
 
 
@@ -174,35 +185,40 @@ class Beside:
     """Routes one namespace and one API group to an in-memory server, and the rest to the lab's."""
 
     def __init__(self, lab: Kubernetes, other: Kubernetes, cluster: ClusterRef, group: str) -> None:
-        self._lab, self._other = lab, other
-        self._cluster, self._group = cluster, group
+        self._lab = lab
+        self._other = other
+        self._cluster = cluster
+        self._group = group
         self._lock = threading.RLock()
         #: the names of ConfigMaps that were created
         self.created: list[str] = []
 
     def __getattr__(self, name: str) -> Any:
-        def call(*where: Any, **more: Any) -> Any:
-            if not any(map(self._is_other, where)):
-                answer = getattr(self._lab, name)(*where, **more)
-                if name == "create" and where[0] == CONFIG_MAPS:
-                    self.created.append(where[2]["metadata"]["name"])
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if not any(map(self._belongs_to_other, args)):
+                answer = getattr(self._lab, name)(*args, **kwargs)
+                if name == "create" and args[0] == CONFIG_MAPS:
+                    self.created.append(args[2]["metadata"]["name"])
                 return answer
-            act = getattr(self._other, name)
+            method = getattr(self._other, name)
             if name == "exec":
-                return act(*where, **more)
+                return method(*args, **kwargs)
             with self._lock:
-                answer = act(*where, **more)
-                return iter(list(answer)) if name in {"pages", "watch"} else answer
+                answer = method(*args, **kwargs)
+                if name in {"pages", "watch"}:
+                    # These iterators are lazy, and must be read while the lock is held.
+                    return iter(list(answer))
+                return answer
 
         return call
 
-    def _is_other(self, word: Any) -> bool:
-        theirs = self._cluster.namespace
-        return theirs in {word if isinstance(word, str) else "", getattr(word, "namespace", "")} or (
-            getattr(word, "group", "") == self._group
-        )
+    def _belongs_to_other(self, argument: Any) -> bool:
+        """Return whether an argument names the namespace or the API group of the in-memory server."""
+        namespace = argument if isinstance(argument, str) else getattr(argument, "namespace", "")
+        group = getattr(argument, "group", "")
+        return namespace == self._cluster.namespace or group == self._group
 
 
-def world_of(site: Site, **more: Any) -> World:
+def world_of(site: Site, **fields: Any) -> World:
     """The site's `World` with some fields replaced."""
-    return replace(site.world, **more)
+    return replace(site.world, **fields)

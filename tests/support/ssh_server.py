@@ -34,24 +34,37 @@ Subsystem sftp internal-sftp
 
 @contextmanager
 def sshd(folder: Path, port: int) -> Iterator[subprocess.Popen[bytes]]:
-    """It accepts the private key in the file `key`, but not `other`. `known` has its own key."""
+    """Run sshd with its files in `folder`, and yield its process.
+
+    The server accepts the private key `key` and rejects `other`. `known` is a known_hosts file for clients.
+    """
     for key in ("host", "key", "other"):
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(folder / key)], check=True)
     (folder / "server").write_text(SERVER.format(folder=folder, port=port))
     (folder / "known").write_text(f"[127.0.0.1]:{port} {(folder / 'host.pub').read_text()}")
-    words = [SSHD, "-D", "-e", "-f", str(folder / "server")]
+    argv = [SSHD, "-D", "-e", "-f", str(folder / "server")]
     if os.getuid() == 0:  # as root, sshd needs the account and directory that its package creates
         accounts = Path("/etc/passwd").read_text(encoding="utf-8")
         (folder / "passwd").write_text(f"{accounts}sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n")
-        box = ["bwrap", "--die-with-parent", "--dev-bind", "/", "/", "--tmpfs", "/run", "--dir", "/run/sshd"]
-        words = [*box, "--ro-bind", str(folder / "passwd"), "/etc/passwd", *words]
+        sandbox = [
+            "bwrap",
+            "--die-with-parent",
+            "--dev-bind",
+            "/",
+            "/",
+            "--tmpfs",
+            "/run",
+            "--dir",
+            "/run/sshd",
+        ]
+        argv = [*sandbox, "--ro-bind", str(folder / "passwd"), "/etc/passwd", *argv]
     with (folder / "log").open("wb") as log:
-        server = subprocess.Popen(words, stderr=log)
+        server = subprocess.Popen(argv, stderr=log)
     try:
         deadline = time.monotonic() + 60
-        while "Server listening" not in (said := (folder / "log").read_text()):
-            assert server.poll() is None, said
-            assert time.monotonic() < deadline, said
+        while "Server listening" not in (output := (folder / "log").read_text()):
+            assert server.poll() is None, output
+            assert time.monotonic() < deadline, output
             time.sleep(0.1)
         yield server
     finally:

@@ -36,13 +36,14 @@ def rest_server(
     `users` enables authentication.
     """
     port = free_port()
-    door = ["--no-auth"]
+    argv = ["restic-rest-server", "--listen", f"127.0.0.1:{port}", "--path", str(folder)]
     if users:
         lines = [f"{user}:{{SHA}}{_sha1(password)}" for user, password in users.items()]
         (folder / ".htpasswd").write_text("\n".join(lines) + "\n", encoding="utf-8")
-    argv = ["restic-rest-server", "--listen", f"127.0.0.1:{port}", "--path", str(folder)]
-    with _running([*argv, *([] if users else door), *options], folder / "server.log") as child:
-        _until(child, lambda: _connects(port))
+    else:
+        argv.append("--no-auth")
+    with _running([*argv, *options], folder / "server.log") as server:
+        _wait_until_ready(server, lambda: _is_listening(port))
         yield f"http://127.0.0.1:{port}"
 
 
@@ -54,26 +55,31 @@ def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]])
     like).
     """
     ports = [free_port() for _ in range(4)]
-    master, volume, filer, door = map(str, ports)
-    keys = [
+    master_port, volume_port, filer_port, s3_port = map(str, ports)
+    accounts = [
         {"name": key, "credentials": [{"accessKey": key, "secretKey": secret}], "actions": list(actions)}
         for key, (secret, actions) in identities.items()
     ]
-    (folder / "s3.json").write_text(json.dumps({"identities": keys}), encoding="utf-8")
+    (folder / "s3.json").write_text(json.dumps({"identities": accounts}), encoding="utf-8")
     argv = ["weed", "-v=0", "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={folder}"]
-    argv += [f"-master.port={master}", f"-volume.port={volume}", "-filer", f"-filer.port={filer}"]
+    argv += [
+        f"-master.port={master_port}",
+        f"-volume.port={volume_port}",
+        "-filer",
+        f"-filer.port={filer_port}",
+    ]
     argv += [
         "-s3",
-        f"-s3.port={door}",
+        f"-s3.port={s3_port}",
         f"-s3.config={folder}/s3.json",
         "-s3.port.iceberg=0",
         "-s3.iam.readOnly=false",
     ]
     argv += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=60"]
     argv += ["-master.peers=none"]  # or the first write waits 15 s for an election
-    with _running(argv, folder / "server.log") as child:
-        _until(child, lambda: _answers(int(door)))
-        yield f"http://127.0.0.1:{door}"
+    with _running(argv, folder / "server.log") as server:
+        _wait_until_ready(server, lambda: _answers(int(s3_port)))
+        yield f"http://127.0.0.1:{s3_port}"
 
 
 @dataclass(frozen=True)
@@ -94,24 +100,27 @@ class Minio:
         self._administer("policy", "attach", "here", name, "--user", name)
         return {"AWS_ACCESS_KEY_ID": name, "AWS_SECRET_ACCESS_KEY": secret}
 
-    def _administer(self, *words: str) -> None:
-        alias = self.url.replace("://", f"://{':'.join(self.root.values())}@")
+    def _administer(self, *arguments: str) -> None:
+        credentials = ":".join(self.root.values())
+        alias = self.url.replace("://", f"://{credentials}@")
         environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "MC_HOST_here": alias}
-        argv = ["minio-client", "--config-dir", str(self.folder / "client"), "admin", *words]
-        done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
+        argv = ["minio-client", "--config-dir", str(self.folder / "client"), "admin", *arguments]
+        result = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
+        assert result.returncode == 0, result.stderr
 
 
 @contextlib.contextmanager
 def minio_server(folder: Path, region: str) -> Iterator[Minio]:
     """Run MinIO on loopback, without its console, update checks and telemetry."""
-    port, user, password = free_port(), "root-of-the-tests", "the-secret-of-root"
+    port = free_port()
+    user = "root-of-the-tests"
+    password = "the-secret-of-root"
     environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "MINIO_SITE_REGION": region}
     environment |= {"MINIO_ROOT_USER": user, "MINIO_ROOT_PASSWORD": password}
     environment |= dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off")
     argv = ["minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", str(folder / "data")]
-    with _running(argv, folder / "server.log", environment) as child:
-        _until(child, lambda: _answers(port, "/minio/health/cluster"))
+    with _running(argv, folder / "server.log", environment) as server:
+        _wait_until_ready(server, lambda: _answers(port, "/minio/health/cluster"))
         root = {"AWS_ACCESS_KEY_ID": user, "AWS_SECRET_ACCESS_KEY": password}
         yield Minio(f"http://127.0.0.1:{port}", root, folder)
 
@@ -124,33 +133,37 @@ def _sha1(password: str) -> str:
 def _running(
     argv: Sequence[str], log: Path, environment: Mapping[str, str] | None = None
 ) -> Iterator[subprocess.Popen[bytes]]:
-    with log.open("wb") as words:
-        child = subprocess.Popen(argv, stdout=words, stderr=words, stdin=subprocess.DEVNULL, env=environment)
+    with log.open("wb") as output:
+        server = subprocess.Popen(
+            argv, stdout=output, stderr=output, stdin=subprocess.DEVNULL, env=environment
+        )
         try:
-            yield child
+            yield server
         finally:
-            child.kill()
-            child.wait()
+            server.kill()
+            server.wait()
 
 
-def _until(child: subprocess.Popen[bytes], ready: Callable[[], bool], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
+def _wait_until_ready(
+    server: subprocess.Popen[bytes], ready: Callable[[], bool], seconds: float = 60
+) -> None:
+    deadline = time.monotonic() + seconds
     while not ready():
-        assert child.poll() is None, f"{child.args} has ended"
-        assert time.monotonic() < end, f"{child.args} does not answer"
+        assert server.poll() is None, f"{server.args} has ended"
+        assert time.monotonic() < deadline, f"{server.args} does not answer"
         time.sleep(0.02)
 
 
-def _connects(port: int) -> bool:
-    with socket.socket() as door:
-        return door.connect_ex(("127.0.0.1", port)) == 0
+def _is_listening(port: int) -> bool:
+    with socket.socket() as connection:
+        return connection.connect_ex(("127.0.0.1", port)) == 0
 
 
 def _answers(port: int, path: str = "/status") -> bool:
     """Whether S3 answers a request; it listens before its other components are ready."""
     with contextlib.suppress(OSError, http.client.HTTPException):
-        door = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
-        with contextlib.closing(door):
-            door.request("GET", path)
-            return door.getresponse().status < http.HTTPStatus.INTERNAL_SERVER_ERROR
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
+        with contextlib.closing(connection):
+            connection.request("GET", path)
+            return connection.getresponse().status < http.HTTPStatus.INTERNAL_SERVER_ERROR
     return False

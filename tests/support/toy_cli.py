@@ -27,7 +27,7 @@ DUMP = HEAD + b"row\n" * 3000 + END
 
 
 class Extra:
-    """A plugin that brings a command; its target is this very file's `extra`."""
+    """A plugin that adds the command `extra`."""
 
     @hookimpl
     def commands(self) -> tuple[CommandSpec, ...]:
@@ -36,6 +36,8 @@ class Extra:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
+    """An entry point that loads `what`, or raises it if it is an exception."""
+
     name: str
     group: str
     what: Any
@@ -52,7 +54,7 @@ class Entry:
 
 @dataclass(slots=True)
 class Done:
-    """What a run of `main` left behind."""
+    """The exit status, standard output and standard error of a run of `main`."""
 
     code: int
     out: str
@@ -60,6 +62,7 @@ class Done:
 
     @property
     def envelope(self) -> dict[str, Any]:
+        """The document that ``--output json`` has printed."""
         document: dict[str, Any] = json.loads(self.out)
         return document
 
@@ -70,6 +73,7 @@ class Done:
 
     @property
     def lines(self) -> list[dict[str, Any]]:
+        """The standard output, parsed as JSON Lines."""
         return [json.loads(line) for line in self.out.splitlines()]
 
 
@@ -82,15 +86,22 @@ class Cli:
         self.machine = ToyWorld(rows=DUMP.removeprefix(HEAD), engine=self.toy)
         self.repository = self.machine.repository
         self.kubernetes = self.machine.kubernetes
-        self.toy.clusters, self.toy.checked = Known((), "the shelf"), ()
-        half, whole = Progress("dump", 10, 20), Progress("dump", 20, 20)
-        self.toy.events = (Warned("toy.worn", "the toy is worn"), half, whole)
+        self.toy.clusters = Known((), "the shelf")
+        self.toy.checked = ()
+        self.toy.events = (
+            Warned("toy.worn", "the toy is worn"),
+            Progress("dump", 10, 20),
+            Progress("dump", 20, 20),
+        )
         self.entries = [Entry("toy", ENGINE_GROUP, self.toy), Entry("extra", PLUGIN_GROUP, Extra())]
-        self.secrets: list[Secret] = []
+        #: the version of the Kubernetes API server
         self.server = "v1.31.4"
+        #: how often the runs have connected to Kubernetes, and with which options
         self.connected = 0
         self.accesses: list[Access] = []
+        #: the repositories that the runs have opened, and their passwords
         self.asked: list[RepositoryRequest] = []
+        self.secrets: list[Secret] = []
         self.clock: Callable[[], VirtualClock] = VirtualClock
 
     def _kubernetes(self, access: Access) -> FakeKubernetes:
@@ -115,10 +126,10 @@ class Cli:
         )
 
     def __call__(self, *argv: str) -> Done:
-        found = self.toy.clusters
-        for one in found.value if isinstance(found, Known) else ():
-            self.machine.add(one.cluster)
-        self.capture.readouterr()
+        if isinstance(self.toy.clusters, Known):
+            for discovered in self.toy.clusters.value:
+                self.machine.add(discovered.cluster)
+        self.capture.readouterr()  # discard earlier output
         code = main(argv, self.world)
         out, err = self.capture.readouterr()
         return Done(code, out, err)
@@ -130,7 +141,7 @@ STORE = ("--backups-path", "/nowhere/store")
 
 @pytest.fixture(autouse=True, scope="session")
 def signals_as_in_a_terminal() -> None:
-    """Jobs that a shell starts in the background ignore some, and so would the runs that are tested."""
+    """Reset SIGINT and SIGHUP: if pytest runs in the background, the tested runs would ignore them."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
@@ -151,16 +162,19 @@ def cli(capsys: pytest.CaptureFixture[str], clean_environment: None) -> Cli:
 
 @pytest.fixture
 def where() -> Sequence[str]:
+    """The flags that select the toy cluster."""
     return CLUSTER
 
 
 @pytest.fixture
 def there() -> Sequence[str]:
+    """The flags that select the toy cluster and its repository."""
     return (*CLUSTER, *STORE)
 
 
 @pytest.fixture
 def store() -> Sequence[str]:
+    """The flags that select the repository."""
     return STORE
 
 

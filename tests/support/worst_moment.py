@@ -34,8 +34,8 @@ from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.walker import DeadEnd, Patient, Walk
 
 _RECORDS = TypeAdapter(tuple[Record, ...])
-#: healthy, or not yet
-_ENDED = {0, 20}
+#: the exit statuses of a repair that has not failed: the cluster is healthy, or not yet healthy
+_NORMAL_EXITS = {0, 20}
 _UNDOING = "undo: undoing: "
 
 
@@ -68,11 +68,12 @@ class Point:
     interrupt: str = ""
 
 
+#: sets up a fresh broken cluster for each run
 Broken = Callable[[], contextlib.AbstractContextManager[Case]]
 
 
 def in_memory(engine: Any, world: testing.World) -> tuple[Hasteward, World]:
-    """`Patient.hasteward` and `Case.world` for a cluster in memory."""
+    """Return `Patient.hasteward` and `Case.world` for a cluster in memory."""
     adapters = World(
         entry_points=lambda: [Entry(world.cluster.engine, ENGINE_GROUP, engine)],
         kubernetes=lambda _access: world.kubernetes,
@@ -85,32 +86,39 @@ def in_memory(engine: Any, world: testing.World) -> tuple[Hasteward, World]:
 
 
 def points(broken: Broken) -> list[Point]:
-    """Every move at every moment of an undisturbed repair, and of its longest rollback."""
+    """Return a point for every move at every moment of an undisturbed repair and of its longest rollback."""
     with broken() as case:
-        run = _Disturbed(case, Point("", ""))
-        done = run.shell(run.repair)
-    assert done.returncode in _ENDED, done.stdout
-    assert run.moments, done.stdout
-    moments = [*((moment, "") for moment in run.moments), *run.rollback]
-    return [Point(move, *moment) for moment in moments for move in case.moves]
+        run = _DisturbedCli(case, Point("", ""))
+        result = run.shell(run.repair)
+    assert result.returncode in _NORMAL_EXITS, result.stdout
+    assert run.moments, result.stdout
+    repair_moments = [(moment, "") for moment in run.moments]
+    all_points = []
+    for moment, interrupt in repair_moments + run.rollback:
+        for move in case.moves:
+            all_points.append(Point(move, moment, interrupt))
+    return all_points
 
 
 def play(broken: Broken, point: Point) -> Walk | None:
-    """The walk from this point to a healthy cluster; None if the move cannot happen there. Raises DeadEnd."""
+    """Disturb a repair at `point`, and return the walk from there to a healthy cluster, or raise DeadEnd.
+
+    Return None if the move cannot happen at that moment.
+    """
     with broken() as case:
-        run = _Disturbed(case, point)
-        done = run.shell(run.repair)
-        said = done.stdout
-        if (point.interrupt or point.moment) not in run.moments and done.returncode not in _ENDED:
-            raise DeadEnd(f"{said}\nthe repair has failed before {point}")
+        run = _DisturbedCli(case, point)
+        result = run.shell(run.repair)
+        output = result.stdout
+        first_disturbance = point.interrupt or point.moment
+        if first_disturbance not in run.moments and result.returncode not in _NORMAL_EXITS:
+            raise DeadEnd(f"{output}\nthe repair has failed before {point}")
         if not run.moved:
             return None
-        walk = Walk(replace(case.patient, hasteward=run), transcript=[f"{point}\n$ {run.repair}\n{said}"])
-        resume = f"next: hasteward repair {shlex.join(case.patient.where)}"
-        walk.run(after=run.repair, said=resume if point.moment.startswith("in ") else said)
-        if run.harm:
-            raise DeadEnd("\n\n".join([*walk.transcript, *run.harm]))
-        return walk
+        advice = output
+        if point.moment.startswith("in "):
+            # A killed run gives no advice, so the user repairs again.
+            advice = f"next: hasteward repair {shlex.join(case.patient.where)}"
+        return _follow_advice(case, run, advice, transcript=[f"{point}\n$ {run.repair}\n{output}"])
 
 
 def unpause_after_kill(broken: Broken, moment: str) -> bool:
@@ -119,19 +127,26 @@ def unpause_after_kill(broken: Broken, moment: str) -> bool:
     Returns whether failover was on after ``--unpause``.
     """
     with broken() as case:
-        run = _Disturbed(replace(case, moves={"nothing": lambda: True}), Point("nothing", moment))
+        run = _DisturbedCli(replace(case, moves={"nothing": lambda: True}), Point("nothing", moment))
         killed = run.shell(run.repair)
         assert run.moved, killed.stdout
         where = shlex.join(case.patient.where)
         unpaused = run.shell(f"hasteward repair {where} --unpause")
         triage = run.shell(f"hasteward triage {where}").stdout
-        is_on = "failover is off" not in triage
-        assert is_on or unpaused.returncode, unpaused.stdout
-        walk = Walk(replace(case.patient, hasteward=run), transcript=[moment, unpaused.stdout, triage])
-        walk.run(after=run.repair, said=f"next: hasteward repair {where}")
-        if run.harm:
-            raise DeadEnd("\n\n".join([*walk.transcript, *run.harm]))
-        return is_on
+        is_failover_on = "failover is off" not in triage
+        assert is_failover_on or unpaused.returncode, unpaused.stdout
+        advice = f"next: hasteward repair {where}"
+        _follow_advice(case, run, advice, transcript=[moment, unpaused.stdout, triage])
+        return is_failover_on
+
+
+def _follow_advice(case: Case, run: _DisturbedCli, advice: str, *, transcript: list[str]) -> Walk:
+    """Return the walk to a healthy cluster. Raise DeadEnd if there is none, or if a command has done harm."""
+    walk = Walk(replace(case.patient, hasteward=run), transcript=transcript)
+    walk.run(after=run.repair, said=advice)
+    if run.harm:
+        raise DeadEnd("\n\n".join(walk.transcript + run.harm))
+    return walk
 
 
 def sweep(broken: Broken, chosen: Sequence[Point]) -> None:
@@ -145,40 +160,50 @@ def sweep(broken: Broken, chosen: Sequence[Point]) -> None:
         gc.collect()  # each `main` freezes the garbage before it, which adds up to gigabytes in a sweep
     if failures:
         lines = [f"{point}: {text.splitlines()[-1]}" for point, text in failures.items()]
-        raise DeadEnd("\n".join([next(iter(failures.values())), "", *lines]))
+        first_transcript = next(iter(failures.values()))
+        raise DeadEnd("\n".join([first_transcript, "", *lines]))
 
 
-class _Disturbed(Hasteward):
-    """The command line. It learns the moments from the journal that it writes, and from what it prints."""
+class _DisturbedCli(Hasteward):
+    """A command line that makes a point's move. The journal and the output tell it the current moment."""
 
     def __init__(self, case: Case, point: Point) -> None:
         tool = case.patient.hasteward
         super().__init__(tool.folder, tool.environment, tool.patience)
         self.repair = shlex.join(("hasteward", "repair", *case.patient.where, *case.flags))
+        #: the moments that were reached, in order
         self.moments: list[str] = []
+        #: `Point.moment` and `Point.interrupt` for each act of the longest possible rollback
         self.rollback: list[tuple[str, str]] = []
         self.harm: list[str] = []
-        self.moved = self.dead = False
-        self._case, self._point = case, point
-        self._ids: dict[str, str] = {}
+        self.moved = False
+        self.dead = False
+        self._case = case
+        self._point = point
+        self._act_ids_by_text: dict[str, str] = {}
         self._serving: AbstractSet[str] = set()
-        self._broken_move: Exception | None = None
+        self._move_error: Exception | None = None
 
     def __call__(self, *argv: str, **environment: str) -> subprocess.CompletedProcess[str]:
-        own = self._case.world
-        api: Any = lambda access: _Api(own.kubernetes(access), self)  # noqa: E731  for its type
-        out, err, status = io.StringIO(), _Lines(self._printed), -9
+        world = self._case.world
+
+        def connect(access: Any) -> Any:
+            return _ObservedApi(world.kubernetes(access), self)
+
+        out = io.StringIO()
+        err = _ObservedOutput(self._on_line)
+        status = -9  # SIGKILL, unless `main` returns
         with (
             patch.dict(os.environ, self.environment | environment, clear=True),
             contextlib.redirect_stdout(out),
             contextlib.redirect_stderr(err),
             contextlib.suppress(Killed),
         ):
-            status = main(argv, replace(own, kubernetes=api))
+            status = main(argv, replace(world, kubernetes=connect))
         gc.unfreeze()  # `main` expects its process to end
         self.dead = False
-        if self._broken_move:
-            raise self._broken_move
+        if self._move_error:
+            raise self._move_error
         self._check_serving()
         if "internal error" in err.getvalue():
             self.harm.append("a command has ended with an internal error")
@@ -187,32 +212,44 @@ class _Disturbed(Hasteward):
     def shell(self, command: str) -> subprocess.CompletedProcess[str]:
         program, *argv = shlex.split(command, comments=True)
         if program == "hasteward":
-            done = self(*argv)
-            return subprocess.CompletedProcess(command, done.returncode, done.stderr + done.stdout)
+            result = self(*argv)
+            return subprocess.CompletedProcess(command, result.returncode, result.stderr + result.stdout)
         if "KUBECONFIG" not in self.environment:
             return subprocess.CompletedProcess(command, 127, "in memory, this needs `Patient.by_hand`\n")
         return super().shell(command)
 
-    def journaled(self, records: tuple[Record, ...]) -> None:
-        """The journal was written. The acts of a second treatment are called ``ID'``."""
+    def on_journal_written(self, records: tuple[Record, ...]) -> None:
+        """Derive the current moment from the journal. The acts of a second treatment are called ``ID'``."""
         self._check_serving()
-        entries = {one.act.id + "'" * at: one for at, record in enumerate(records) for one in record.entries}
-        self._ids = {entry.act.text: name for name, entry in entries.items() if entry.begun}
-        name = next((name for name, entry in entries.items() if not entry.over), "")
-        if not name or any(entry.state is ActState.UNDONE for entry in entries.values()):
+        entries = {}
+        for index, record in enumerate(records):
+            for entry in record.entries:
+                entries[entry.act.id + "'" * index] = entry
+        self._act_ids_by_text = {entry.act.text: act_id for act_id, entry in entries.items() if entry.begun}
+        open_ids = [act_id for act_id, entry in entries.items() if not entry.over]
+        is_rolling_back = any(entry.state is ActState.UNDONE for entry in entries.values())
+        if not open_ids or is_rolling_back:
             return
-        moment = f"{'in' if entries[name].begun else 'before'} {name}"
+        current_id = open_ids[0]
+        moment = f"in {current_id}" if entries[current_id].begun else f"before {current_id}"
         if not any(record.point_of_no_return for record in records):
-            undone = [one for one in self._ids.values() if entries[one].act.reversal is Reversal.REVERSIBLE]
-            self.rollback = max([(f"undo {one}", moment) for one in reversed(undone)], self.rollback, key=len)
+            rollback = [
+                (f"undo {act_id}", moment)
+                for act_id in reversed(self._act_ids_by_text.values())
+                if entries[act_id].act.reversal is Reversal.REVERSIBLE
+            ]
+            if len(rollback) >= len(self.rollback):
+                self.rollback = rollback
         self._reach(moment)
 
-    def _printed(self, line: str) -> None:
+    def _on_line(self, line: str) -> None:
         if line.startswith(_UNDOING):
-            self._reach(f"undo {self._ids.get(line.removeprefix(_UNDOING))}")
+            act_id = self._act_ids_by_text.get(line.removeprefix(_UNDOING))
+            self._reach(f"undo {act_id}")
             self._serving = set() if self.dead else self._case.serving()
 
     def _reach(self, moment: str) -> None:
+        """Record a moment, and make the move when the point's moment is first reached."""
         if moment in self.moments:
             return
         self.moments.append(moment)
@@ -220,7 +257,7 @@ class _Disturbed(Hasteward):
             try:
                 self.moved = self._case.moves[self._point.move]() is not False
             except Exception as error:  # noqa: BLE001  `main` would report it as its own
-                self._broken_move = error
+                self._move_error = error
             self.dead = not self.moved or moment.startswith("in ")
 
     def interrupt(self) -> None:
@@ -230,17 +267,25 @@ class _Disturbed(Hasteward):
             raise KeyboardInterrupt
 
     def _check_serving(self) -> None:
-        before, self._serving = self._serving, set()
-        if before and (stopped := before - self._case.serving()):
+        """Record harm if a member has stopped serving since the rollback began to undo its last act."""
+        served_before = self._serving
+        self._serving = set()
+        if not served_before:
+            return
+        stopped = served_before - self._case.serving()
+        if stopped:
             self.harm.append(f"a rollback has stopped {', '.join(sorted(stopped))}, which served")
 
 
 @dataclass
-class _Api:
-    """Passes calls on. A killed run may still release its Lease, so that nobody waits for it to expire."""
+class _ObservedApi:
+    """Forwards API calls, kills or interrupts the run at them, and reports writes of the journal.
+
+    A killed run may still release its Lease, so that nobody waits for the Lease to expire.
+    """
 
     api: Any
-    run: _Disturbed
+    run: _DisturbedCli
 
     def __getattr__(self, verb: str) -> Any:
         method = getattr(self.api, verb)
@@ -253,18 +298,18 @@ class _Api:
             answer = method(*args, **kwargs)
             if verb in {"create", "replace"} and CONFIG_MAPS in args and "journal" in answer["data"]:
                 document = json.loads(answer["data"]["journal"])
-                self.run.journaled(_RECORDS.validate_python(document["treatments"]))
+                self.run.on_journal_written(_RECORDS.validate_python(document["treatments"]))
             return answer
 
         return call
 
 
-class _Lines(io.StringIO):
-    def __init__(self, printed: Callable[[str], None]) -> None:
+class _ObservedOutput(io.StringIO):
+    def __init__(self, on_line: Callable[[str], None]) -> None:
         super().__init__()
-        self._printed = printed
+        self._on_line = on_line
 
     def write(self, text: str) -> int:
         for line in text.splitlines():
-            self._printed(line)
+            self._on_line(line)
         return super().write(text)
