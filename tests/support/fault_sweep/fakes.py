@@ -96,7 +96,7 @@ def trouble(name: str) -> HastewardError:
 
 
 def api_error(code: int) -> HastewardError:
-    """What the Kubernetes adapter raises for an answer with that code."""
+    """Return the error that the Kubernetes adapter raises for this HTTP status."""
     match code:
         case 401:
             return ApiUnauthorized("401")
@@ -127,10 +127,10 @@ class SweepWorld:
     struck: int = 0
 
     def __post_init__(self) -> None:
-        self.kubernetes = WireKubernetes(self.server, on_call=self._called)
-        self.kubernetes.on_exec = self._executed
+        self.kubernetes = WireKubernetes(self.server, on_call=self._on_api_call)
+        self.kubernetes.on_exec = self._on_exec
         self.kubernetes.add(BOXES, {"metadata": {"namespace": "db", "name": "box"}})
-        self.repository = SweepRepository(on_call=self._stored)
+        self.repository = SweepRepository(on_call=self._on_repository_call)
 
     # -- running
 
@@ -162,7 +162,7 @@ class SweepWorld:
 
     # -- the fault
 
-    def _called(self, name: str) -> None:
+    def _on_api_call(self, name: str) -> None:
         if name == "exec":
             return  # reported separately, with its command
         self._count(name)
@@ -174,15 +174,18 @@ class SweepWorld:
             self.struck += 1
             raise self.dead
 
-    def _executed(self, command: str) -> None:
-        self._count(next((f"exec {name}" for name in PROGRAM.values() if name in command), "exec"))
+    def _on_exec(self, command: str) -> None:
+        calls = [f"exec {program}" for program in PROGRAM.values() if program in command]
+        self._count(calls[0] if calls else "exec")
         self._count(ANY_API)
         self._fail_if_dead()
         accident = self.kubernetes.accident
-        self.struck += bool(accident and accident.match in command)
-        self.struck += any(program in command for program in self.server.dies)
+        if accident and accident.match in command:
+            self.struck += 1
+        if any(program in command for program in self.server.dies):
+            self.struck += 1
 
-    def _stored(self, name: str) -> None:
+    def _on_repository_call(self, name: str) -> None:
         self._count(name)
         self._count(ANY_STORE)
 
@@ -190,13 +193,14 @@ class SweepWorld:
         if isinstance(self.dead, Killed):
             raise self.dead
         self.counts[name] = self.counts.get(name, 0) + 1
-        for call, which, act in self.strikes:
-            if call == name and which in {0, self.counts[name]}:
+        for call, nth, act in self.strikes:
+            if call == name and nth in {0, self.counts[name]}:
                 self.struck += 1
                 act()
 
-    def _strike(self, call: str, which: int, act: Callable[[], None]) -> None:
-        self.strikes.append((call, which, act))
+    def _inject(self, call: str, nth: int, act: Callable[[], None]) -> None:
+        """Run `act` at the `nth` call of this name, or at every call if `nth` is 0."""
+        self.strikes.append((call, nth, act))
 
     def arm(self, point: table.Point) -> None:
         """Inject the point's fault."""
@@ -211,30 +215,36 @@ class SweepWorld:
             case table.Api(call, code):
                 self._arm_api(call, api_error(code))
             case table.Store(call, what) if what in {"flip", "short", "lost"}:
-                self._rot(what)
+                self._corrupt_backup(what)
             case table.Store(call, what):
-                self._strike(*STORE_CALLS[verb, call], _raising(trouble(what)))
+                self._inject(*STORE_CALLS[verb, call], _raising(trouble(what)))
             case table.Signal(process, name, moment):
                 self._arm_signal(verb, process, name, moment)
             case table.Clock(seconds, moment, asleep):
-                self._strike(f"exec {PROGRAM[moment]}", 1, lambda: self._jump(seconds, asleep=asleep))
+                self._inject(f"exec {PROGRAM[moment]}", 1, lambda: self._jump(seconds, asleep=asleep))
             case table.Gone(what, moment):
                 self._arm_gone(what, moment)
 
     def fail_call(self, k: int, code: int | str) -> None:
         """Fail the k-th API call with status `code`, or the k-th repository call if `code` is `store`."""
         if code == "store":
-            self._strike(ANY_STORE, k, _raising(trouble("full")))
+            self._inject(ANY_STORE, k, _raising(trouble("full")))
         else:
-            self._strike(ANY_API, k, _raising(api_error(int(code))))
+            self._inject(ANY_API, k, _raising(api_error(int(code))))
 
     def _arm_api(self, call: str, error: HastewardError) -> None:
         if call.startswith("exec."):
-            self._strike(f"exec {PROGRAM[call.removeprefix('exec.')]}", 0, _raising(error))
+            self._inject(f"exec {PROGRAM[call.removeprefix('exec.')]}", 0, _raising(error))
             return
+        if call == "lease.take":
+            nth = 1
+        elif call == "lease.release":
+            # An existing Lease is also taken with a replace, so the release is the second one.
+            nth = 2 if self._lease_exists else 1
+        else:
+            nth = 0
         for name in API_CALLS[call]:
-            which = {"lease.take": 1, "lease.release": 2 if self._lease_exists else 1}.get(call, 0)
-            self._strike(name, which, _raising(error))
+            self._inject(name, nth, _raising(error))
 
     @property
     def _lease_exists(self) -> bool:
@@ -245,11 +255,11 @@ class SweepWorld:
         if process in {"producer", "consumer"}:
             self.server.dies[PROGRAM[moment]] = 128 + number
         elif process != "hasteward":
-            self._strike(*MOMENTS[verb, moment], _raising(trouble(f"killed by {name}")))
+            self._inject(*MOMENTS[verb, moment], _raising(trouble(f"killed by {name}")))
         elif name == "SIGKILL":
-            self._strike(*MOMENTS[verb, moment], self._die)
+            self._inject(*MOMENTS[verb, moment], self._die)
         else:
-            self._strike(*MOMENTS[verb, moment], _raising(Stopped(number)))
+            self._inject(*MOMENTS[verb, moment], _raising(Stopped(number)))
 
     def _die(self) -> None:
         self.dead = Killed("killed")
@@ -276,27 +286,27 @@ class SweepWorld:
         if what in gone:
             error = gone[what]
 
-            def go() -> None:
+            def fail_later_calls() -> None:
                 # The exec itself starts; every later call fails with this error.
                 self.strikes.append(("exec toyswap", 0, _raising(error)))
                 if what == "api":
                     self.strikes += [(name, 0, _raising(error)) for name in API_CALLS["lease.release"]]
 
-            self._strike(f"exec {PROGRAM[moment]}", 1, go)
+            self._inject(f"exec {PROGRAM[moment]}", 1, fail_later_calls)
 
-    def _rot(self, what: str) -> None:
+    def _corrupt_backup(self, damage: str) -> None:
         """Corrupt the stored bytes of the latest data snapshot."""
-        data = next(snapshot for snapshot in self.repository.listed if snapshot.tags.type == "backup")
+        backup = next(snapshot for snapshot in self.repository.listed if snapshot.tags.type == "backup")
         self.struck += 1
-        stored = bytearray(self.repository.files[data.id])
-        if what == "flip":
+        stored = bytearray(self.repository.files[backup.id])
+        if damage == "flip":
             stored[len(stored) // 2] ^= 1
-        elif what == "short":
+        elif damage == "short":
             del stored[-1:]
         else:
-            self._strike("read", 0, _raising(RunFailed("a pack is missing")))
-        self.kept[data.id] = self.repository.files[data.id]
-        self.repository.files[data.id] = bytes(stored)
+            self._inject("read", 0, _raising(RunFailed("a pack is missing")))
+        self.kept[backup.id] = self.repository.files[backup.id]
+        self.repository.files[backup.id] = bytes(stored)
 
     def disarm(self) -> None:
         """Remove the fault, but not its effects."""
@@ -311,6 +321,7 @@ class SweepWorld:
 
     @property
     def holder(self) -> str:
+        """The holder of the cluster's Lease, or an empty string if the Lease is free."""
         leases = [body for (title, _, _), body in self.kubernetes.objects.items() if title == LEASES.title]
         return str(leases[0]["spec"]["holderIdentity"]) if leases else ""
 

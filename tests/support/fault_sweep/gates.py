@@ -12,11 +12,11 @@ from typing import Any, Protocol
 
 from hasteward_lab.state import LabError
 
-_PATIENCE = 30.0
+_TIMEOUT_SECONDS = 30.0
 
 
 def wait_for(condition: Callable[[], object], what: str) -> None:
-    deadline = time.monotonic() + _PATIENCE
+    deadline = time.monotonic() + _TIMEOUT_SECONDS
     while not condition():
         assert time.monotonic() < deadline, f"it never came to this: {what}"
         time.sleep(0.02)
@@ -38,7 +38,7 @@ class StoreGate:
         self._accident = backend.strike(*steps)
 
     def reached(self) -> None:
-        assert self._accident.reached.wait(_PATIENCE), "restic never asked for it"
+        assert self._accident.reached.wait(_TIMEOUT_SECONDS), "restic never asked for it"
 
     def release(self) -> None:
         self._backend.calm()
@@ -52,7 +52,7 @@ class StreamGate:
         lab.add_fault("stall", **fault)
 
     def reached(self) -> None:
-        wait_for(lambda: any(row["met"] for row in self._lab.faults()), "the stream that stalls")
+        wait_for(lambda: any(fault["met"] for fault in self._lab.faults()), "the stream that stalls")
         time.sleep(0.3)
 
     def release(self) -> None:
@@ -85,17 +85,17 @@ class LockGate:
         # If the pod was deleted, the lock is gone already.
         with contextlib.suppress(LabError):
             self._lab.psql(self._pod, self.END)
-        self._thread.join(_PATIENCE)
+        self._thread.join(_TIMEOUT_SECONDS)
 
 
-class Door:
+class ApiProxy:
     """A TCP proxy to the API. Closing it drops all connections and refuses new ones."""
 
     def __init__(self, port: int) -> None:
-        self._target = port
+        self._api_port = port
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listener.getsockname()[1]
-        self._pairs: list[socket.socket] = []
+        self._connections: list[socket.socket] = []
         self._open = True
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -105,46 +105,49 @@ class Door:
                 client, _ = self._listener.accept()
             except OSError:
                 return
-            server = socket.create_connection(("127.0.0.1", self._target))
-            self._pairs += [client, server]
+            server = socket.create_connection(("127.0.0.1", self._api_port))
+            self._connections += [client, server]
             for source, target in ((client, server), (server, client)):
-                threading.Thread(target=self._carry, args=(source, target), daemon=True).start()
+                threading.Thread(target=self._forward, args=(source, target), daemon=True).start()
 
-    def _carry(self, source: socket.socket, target: socket.socket) -> None:
+    def _forward(self, source: socket.socket, target: socket.socket) -> None:
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
                 target.sendall(data)
-        for each in (source, target):
+        for connection in (source, target):
             with contextlib.suppress(OSError):
-                each.shutdown(socket.SHUT_RDWR)
+                connection.shutdown(socket.SHUT_RDWR)
 
     def shut(self) -> None:
         self._open = False
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
-        for each in self._pairs:
+        for connection in self._connections:
             with contextlib.suppress(OSError):
-                each.shutdown(socket.SHUT_RDWR)
-            each.close()
+                connection.shutdown(socket.SHUT_RDWR)
+            connection.close()
 
 
-def processes(needle: str) -> dict[int, list[str]]:
+def processes(url: str) -> dict[int, list[str]]:
     """The restic processes for this repository URL and their helpers, as argv by PID."""
-    found: dict[int, list[str]] = {}
-    parents: dict[int, tuple[int, list[str]]] = {}
+    restics: dict[int, list[str]] = {}
+    children: dict[int, dict[int, list[str]]] = {}
     for entry in Path("/proc").glob("[0-9]*"):
         try:
-            words = (entry / "cmdline").read_bytes().decode(errors="replace").split("\0")
+            argv = (entry / "cmdline").read_bytes().decode(errors="replace").split("\0")
             environment = (entry / "environ").read_bytes()
             fields = (entry / "stat").read_text().rpartition(")")[2].split()
         except OSError:
             continue
-        if fields[0] == "Z":
+        state, parent = fields[:2]
+        if state == "Z":
             continue
-        if f"RESTIC_REPOSITORY={needle}".encode() in environment and words[0].endswith("restic"):
-            found[int(entry.name)] = words
-        parents[int(entry.name)] = (int(fields[1]), words)
-    return found | {
-        pid: words for pid, (parent, words) in parents.items() if parent in found and pid not in found
-    }
+        pid = int(entry.name)
+        if f"RESTIC_REPOSITORY={url}".encode() in environment and argv[0].endswith("restic"):
+            restics[pid] = argv
+        children.setdefault(int(parent), {})[pid] = argv
+    helpers: dict[int, list[str]] = {}
+    for pid in restics:
+        helpers |= children.get(pid, {})
+    return restics | helpers

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from fault_sweep import points as table
-from fault_sweep.gates import Door, Gate, LockGate, StoreGate, StreamGate, processes, wait_for
+from fault_sweep.gates import ApiProxy, Gate, LockGate, StoreGate, StreamGate, processes, wait_for
 from hasteward.adapters.restic.known_repositories import default_state_file
 
 WHERE = ("-e", "cnpg", "-c", "pg", "-n", "db")
@@ -78,18 +78,26 @@ class Forks:
         return answer
 
     def start(self, argv: list[str], environment: dict[str, str], folder: Path, clock: Any) -> int:
-        out, err = str(folder / "out"), str(folder / "err")
-        places = {"folder": str(folder), "out": out, "err": err}
-        return self._ask({"argv": argv, "environment": environment, "clock": clock, **places})["pid"]
+        """Start a run in `folder`, and return its PID. Its output goes to the files ``out`` and ``err``."""
+        request = {
+            "argv": argv,
+            "environment": environment,
+            "clock": clock,
+            "folder": str(folder),
+            "out": str(folder / "out"),
+            "err": str(folder / "err"),
+        }
+        return self._ask(request)["pid"]
 
     def wait(self, pid: int, seconds: float = 90) -> int:
-        late = threading.Timer(seconds, os.kill, (pid, signal.SIGKILL))
-        late.start()
+        """Return the exit status of a run, which is killed if it has not ended after `seconds`."""
+        kill_timer = threading.Timer(seconds, os.kill, (pid, signal.SIGKILL))
+        kill_timer.start()
         try:
             return self._ask({"wait": pid})["status"]
         finally:
-            late.cancel()
-            late.join()
+            kill_timer.cancel()
+            kill_timer.join()
 
     def stop(self) -> None:
         assert self._server.stdin is not None
@@ -130,7 +138,8 @@ class LabWorld:
 
     def run(self, verb: str, *extra: str) -> Done:
         """Run a command to its end; if a gate is set, call `act` when the run reaches it."""
-        argv = [*verb.split(), *(() if verb == "get backups" else WHERE), *VERBS.get(verb, ()), *extra]
+        cluster_flags = () if verb == "get backups" else WHERE
+        argv = [*verb.split(), *cluster_flags, *VERBS.get(verb, ()), *extra]
         if self.backend.accident is not None:
             # `STEPS` count the starts of restic on a machine that remembers no snapshot.
             state = default_state_file(self.environment)
@@ -157,21 +166,26 @@ class LabWorld:
         self.content = self.live()
         done = self.run("backup", "--output", "json")
         assert done.code == 0, done.err
-        made = json.loads((self.folder / "out").read_text())["data"]
+        backup = json.loads((self.folder / "out").read_text())["data"]
+        manifest_path = f"/{backup['path']}.manifest.json"
         manifest = subprocess.run(
-            ["restic", "-r", self.backend.url, "dump", made["manifest"], f"/{made['path']}.manifest.json"],
+            ["restic", "-r", self.backend.url, "dump", backup["manifest"], manifest_path],
             env=self.environment,
             capture_output=True,
             check=True,
         )
         sections = json.loads(manifest.stdout)["sections"]
-        self.load_bytes = next(s["length"] for s in sections if (s["kind"], s["name"]) == ("database", "app"))
+        self.load_bytes = next(
+            section["length"]
+            for section in sections
+            if (section["kind"], section["name"]) == ("database", "app")
+        )
         assert self.run("export").code == 0
         self.whole = self.exported()
         shutil.copytree(self.backend.root, self.pristine)
 
     def backup_data(self) -> list[dict[str, Any]]:
-        """What `get backups` lists."""
+        """Return the backups that `get backups` lists."""
         done = self.run("get backups", "--output", "json")
         assert done.code == 0, done.err
         listed: list[dict[str, Any]] = json.loads((self.folder / "out").read_text())["data"]["backups"]
@@ -189,6 +203,7 @@ class LabWorld:
         return gzip.decompress(self.target.read_bytes()) if self.target.exists() else None
 
     def live(self) -> str:
+        """Return the fingerprint of the rows that are in the database now."""
         return str(self.lab.psql(self.lab.primary, FINGERPRINT, "app"))
 
     def sql(self, text: str, database: str = "postgres") -> str:
@@ -204,7 +219,8 @@ class LabWorld:
 
     def arm(self, point: table.Point) -> list[str]:
         """Inject the fault; returns extra arguments for the run."""
-        store = "restore" if point.verb == "export" else point.verb
+        # An export makes the same repository calls as a restore.
+        verb = "restore" if point.verb == "export" else point.verb
         match point.injection:
             case table.Frame():
                 self._arm_frame(point.injection)
@@ -214,27 +230,27 @@ class LabWorld:
             case table.Api(call, code):
                 self._arm_api(call, code)
             case table.Store(call, trouble):
-                self._arm_store(store, call, trouble)
+                self._arm_store(verb, call, trouble)
             case table.Signal():
-                self._arm_signal(store, point.injection)
+                self._arm_signal(verb, point.injection)
             case table.Clock(seconds, moment, asleep):
                 self.clock = {"match": MATCH[moment], "seconds": seconds, "asleep": asleep}
             case table.Gone(what, moment):
                 self._arm_gone(what, moment)
-        slow = not isinstance(point.injection, table.Api | table.Dies | table.Clock)
-        return ["--stall-timeout", STALL_SECONDS if slow else "30"]
+        may_stall = not isinstance(point.injection, table.Api | table.Dies | table.Clock)
+        return ["--stall-timeout", STALL_SECONDS if may_stall else "30"]
 
     def _arm_frame(self, frame: table.Frame) -> None:
         fault: dict[str, Any] = {"command": MATCH[frame.stream], "stream": frame.channel}
         if frame.channel != "stdin":
             self.lab.add_fault("frames", damage=frame.damage, place=frame.place, **fault)
             return
-        at = {"first": 0, "middle": self.load_bytes // 2, "last": self.load_bytes - 1}[frame.place]
+        offset = {"first": 0, "middle": self.load_bytes // 2, "last": self.load_bytes - 1}[frame.place]
         kinds = {"abort": "cut", "stall": "stall", "flip": "flip"}
         if frame.damage in kinds:
-            self.lab.add_fault(kinds[frame.damage], after=at, **fault)
+            self.lab.add_fault(kinds[frame.damage], after=offset, **fault)
         else:
-            self.lab.add_fault("frames", damage=frame.damage, after=at, **fault)
+            self.lab.add_fault("frames", damage=frame.damage, after=offset, **fault)
 
     def _arm_api(self, call: str, code: int) -> None:
         match call.split("."):
@@ -252,7 +268,7 @@ class LabWorld:
 
     def _arm_store(self, verb: str, call: str, trouble: str) -> None:
         if trouble in {"flip", "short", "lost"}:
-            self._rot(trouble)
+            self._corrupt_largest_pack(trouble)
         elif trouble in {"missing", "replaced"}:
             self.changed["PATH"] = str(self.folder / trouble) + ":/usr/bin:/bin"
         elif trouble == "no repository":
@@ -261,7 +277,7 @@ class LabWorld:
             (self.folder / "wrong").write_text("not this one")
             self.changed["RESTIC_PASSWORD_FILE"] = str(self.folder / "wrong")
         elif trouble == "locked":
-            self._lock()
+            self._lock_repository()
         elif trouble == "killed":
             self.gate = StoreGate(self.backend, *STEPS[verb, call])
             self.act = lambda _pid: self._signal_restic(signal.SIGKILL, manifest=call == "manifest")
@@ -269,45 +285,50 @@ class LabWorld:
             # Code 0 means no response, which causes a timeout.
             self.backend.strike(*STEPS[verb, call], code=STATUS.get(trouble, 0))
 
-    def _rot(self, how: str) -> None:
+    def _corrupt_largest_pack(self, damage: str) -> None:
         pack = max(self.backend.names("data"), key=lambda path: path.stat().st_size)
         content = bytearray(pack.read_bytes())
-        if how == "lost":
+        if damage == "lost":
             pack.unlink()
             return
-        if how == "short":
+        if damage == "short":
             del content[-100:]
         else:
             content[len(content) // 2] ^= 1
         pack.write_bytes(content)
 
-    def _lock(self) -> None:
+    def _lock_repository(self) -> None:
         """Hold the repository's lock with a stopped prune."""
         held = self.backend.strike(("POST", "locks", 1), ("GET", "index", 1))
         environment = self.environment | {"RESTIC_REPOSITORY": self.backend.url}
-        child = subprocess.Popen(
+        prune = subprocess.Popen(
             ["restic", "prune"], env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         )
         assert held.reached.wait(20)
-        child.send_signal(signal.SIGSTOP)
+        prune.send_signal(signal.SIGSTOP)
 
-        def end() -> None:
+        def finish_prune() -> None:
             # Let the prune finish: killing it would leave a stale lock that is not the run's fault.
-            child.send_signal(signal.SIGCONT)
-            child.wait(60)
+            prune.send_signal(signal.SIGCONT)
+            prune.wait(60)
 
-        self.afterwards.append(end)
+        self.afterwards.append(finish_prune)
         self.backend.calm()
 
     def _restics(self) -> dict[int, list[str]]:
         running = processes(self.backend.url)
-        return {pid: words for pid, words in running.items() if words[0].endswith("restic")}
+        return {pid: arguments for pid, arguments in running.items() if arguments[0].endswith("restic")}
 
     def _signal_restic(self, number: int, *, manifest: bool = False) -> None:
         """Signal the running restic; if there are two, `manifest` selects the one that saves the manifest."""
         restics = self._restics()
-        told = {pid for pid, words in restics.items() if any("manifest.json" in word for word in words)}
-        chosen = (told if manifest else set(restics) - told) or set(restics)
+        saving_manifest = {
+            pid
+            for pid, arguments in restics.items()
+            if any("manifest.json" in argument for argument in arguments)
+        }
+        preferred = saving_manifest if manifest else set(restics) - saving_manifest
+        chosen = preferred or set(restics)
         assert chosen, "no restic is at work"
         for pid in chosen:
             os.kill(pid, number)
@@ -320,8 +341,13 @@ class LabWorld:
 
         def helpers() -> list[int]:
             running = processes(self.backend.url)
-            waits = [pid for pid, words in running.items() if any("read -r w" in word for word in words)]
-            return [pid for pid in waits if not running[pid][0].endswith("restic")]
+            with_script = [
+                pid
+                for pid, arguments in running.items()
+                if any("read -r w" in argument for argument in arguments)
+            ]
+            # restic itself also has the helper's script among its arguments.
+            return [pid for pid in with_script if not running[pid][0].endswith("restic")]
 
         wait_for(helpers, "a helper of restic's")
         for pid in helpers():
@@ -332,8 +358,8 @@ class LabWorld:
             f'for p in /proc/[0-9]*; do case "$(tr "\\0" " " <$p/cmdline 2>/dev/null)" in'
             f" {pattern}) kill -{number} ${{p#/proc/}} && echo struck;; esac; done"
         )
-        strike = ["sh", "-c", script]
-        wait_for(lambda: b"struck" in self.lab.exec(self.lab.primary, strike).stdout, pattern)
+        argv = ["sh", "-c", script]
+        wait_for(lambda: b"struck" in self.lab.exec(self.lab.primary, argv).stdout, pattern)
 
     def _gate_at(self, verb: str, moment: str) -> Gate:
         match moment:
@@ -371,7 +397,7 @@ class LabWorld:
             return
         self.afterwards.append(self.lab.wait_ready)
         if what == "api":
-            self._use_a_door(shut=moment == "open")
+            self._connect_through_proxy(shut=moment == "open")
             if moment == "open":
                 return
         self.gate = self._gate_at("", moment)
@@ -382,21 +408,21 @@ class LabWorld:
             case "container":
                 self.act = lambda _pid: self.lab.kill(pod)
             case _:
-                self.act = lambda _pid: self.door.shut()
+                self.act = lambda _pid: self.proxy.shut()
 
-    def _use_a_door(self, *, shut: bool) -> None:
+    def _connect_through_proxy(self, *, shut: bool) -> None:
         port = self.lab.state.load_config().port
-        self.door = Door(port)
+        self.proxy = ApiProxy(port)
         kubeconfig = self.folder / "door.yaml"
-        kubeconfig.write_text(self.lab.kubeconfig.read_text().replace(f":{port}", f":{self.door.port}"))
+        kubeconfig.write_text(self.lab.kubeconfig.read_text().replace(f":{port}", f":{self.proxy.port}"))
         self.changed["KUBECONFIG"] = str(kubeconfig)
-        self.afterwards.append(self.door.shut)
+        self.afterwards.append(self.proxy.shut)
         if shut:
-            self.door.shut()
+            self.proxy.shut()
 
     def disarm(self) -> None:
         """Remove the fault, but not its effects."""
-        self.missed = [row for row in self.lab.faults() if not row["met"]]
+        self.missed = [fault for fault in self.lab.faults() if not fault["met"]]
         self.lab.clear_faults()
         self.backend.calm()
         self.clock, self.gate, self.act = None, None, None

@@ -12,8 +12,14 @@ from itertools import product
 
 KILLED = -9
 #: exit codes
-FAILED, UNPROVEN, REFUSED, STOPPED = 1, 22, 21, 130
-DEPENDENCY, NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 4, 10, 11, 12
+FAILED = 1
+DEPENDENCY = 4
+NO_REPOSITORY = 10
+LOCKED = 11
+WRONG_PASSWORD = 12
+REFUSED = 21
+UNPROVEN = 22
+STOPPED = 130
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +101,7 @@ class Point:
         return "/".join([self.verb, type(self.injection).__name__.lower(), *words])
 
 
-ALL = ("first", "middle", "last")
+ALL_PLACES = ("first", "middle", "last")
 LOSSES = ("cut", "abort", "stall")
 
 
@@ -107,7 +113,7 @@ def _frames(stream: str, channel: str, damages: Iterable[str], places: Iterable[
     return [Frame(stream, channel, damage, place) for damage, place in product(damages, places)]
 
 
-def _answers(verb: str, stream: str) -> Iterator[Point]:
+def _exec_faults(verb: str, stream: str) -> Iterator[Point]:
     """Faults in the stderr, status and close frames, which every exec has."""
     for channel in ("stderr", "status"):
         yield from _points(verb, _frames(stream, channel, LOSSES, ["middle"]), UNPROVEN)
@@ -116,45 +122,46 @@ def _answers(verb: str, stream: str) -> Iterator[Point]:
         verb, _frames(stream, "stderr", ("flip", "duplicate", "missing", "early", "late"), ["middle"]), 0
     )
     yield from _points(verb, _frames(stream, "stderr", ("false",), ["middle"]), UNPROVEN)
-    yield from _points(verb, _frames(stream, "status", ("flip",), ALL), UNPROVEN)
+    yield from _points(verb, _frames(stream, "status", ("flip",), ALL_PLACES), UNPROVEN)
     yield from _points(verb, _frames(stream, "status", ("missing", "late", "early"), ["middle"]), UNPROVEN)
     yield from _points(verb, _frames(stream, "status", ("duplicate", "false"), ["middle"]), 0)
     # The close frame comes after all data and the status.
-    how = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
-    yield from _points(verb, _frames(stream, "close", how, ["middle"]), 0)
+    close_damages = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
+    yield from _points(verb, _frames(stream, "close", close_damages, ["middle"]), 0)
     yield from _points(verb, _frames(stream, "close", ("early",), ["middle"]), UNPROVEN)
 
 
-def _dump() -> Iterator[Point]:
+def _dump_faults() -> Iterator[Point]:
     damages = (*LOSSES, "flip", "duplicate", "missing", "false", "late")
-    yield from _points("backup", _frames("dump", "stdout", damages, ALL), UNPROVEN)
-    yield from _points("backup", _frames("dump", "stdout", ("early",), ALL[1:]), UNPROVEN)
-    yield from _answers("backup", "dump")
+    yield from _points("backup", _frames("dump", "stdout", damages, ALL_PLACES), UNPROVEN)
+    yield from _points("backup", _frames("dump", "stdout", ("early",), ALL_PLACES[1:]), UNPROVEN)
+    yield from _exec_faults("backup", "dump")
     codes = (1, 2, 3, 64, 100, 126, 127, 129, 130, 134, 137, 139, 141, 143)
     yield from _points("backup", [Dies(code) for code in codes], FAILED)
     yield from _points("backup", [Dies(code, lie=True) for code in (1, 137)], FAILED)
 
 
-def _load() -> Iterator[Point]:
+def _load_faults() -> Iterator[Point]:
     damages = (*LOSSES, "flip", "duplicate", "missing", "false")
-    yield from _points("restore", _frames("load", "stdin", damages, ALL), FAILED, UNPROVEN)
-    whole = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
-    yield from _points("restore", _frames("load", "stdout", whole, ["middle"]), UNPROVEN)
-    yield from _answers("restore", "load")
+    yield from _points("restore", _frames("load", "stdin", damages, ALL_PLACES), FAILED, UNPROVEN)
+    stdout_damages = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
+    yield from _points("restore", _frames("load", "stdout", stdout_damages, ["middle"]), UNPROVEN)
+    yield from _exec_faults("restore", "load")
     # If the swap's answer is lost, the new or the old data is live; the engine may find out which.
     for channel in ("stdout", "status"):
         injections = _frames("swap", channel, (*LOSSES, "flip", "missing"), ["middle"])
         yield from _points("restore", injections, 0, FAILED, UNPROVEN)
 
 
-def _api() -> Iterator[Point]:
-    reads, codes = ("cluster.get", "lease.get"), (401, 403, 409, 429, 500, 503)
+def _api_faults() -> Iterator[Point]:
+    reads = ("cluster.get", "lease.get")
+    codes = (401, 403, 409, 429, 500, 503)
     for verb, streams in (("backup", ("dump",)), ("restore", ("load", "swap"))):
         yield from _points(verb, [Api(*pair) for pair in product(reads, codes)], FAILED, DEPENDENCY, REFUSED)
         for code in codes:
             # the real client sends a throttled write again; the fake one does not
-            taken = {409: (REFUSED,), 429: (0, DEPENDENCY)}.get(code, (DEPENDENCY,))
-            yield from _points(verb, [Api("lease.take", code)], *taken)
+            take_exits = {409: (REFUSED,), 429: (0, DEPENDENCY)}.get(code, (DEPENDENCY,))
+            yield from _points(verb, [Api("lease.take", code)], *take_exits)
             # Releasing the Lease comes after the work; a failure only makes the next run wait.
             yield from _points(verb, [Api("lease.release", code)], 0)
             for stream in streams:
@@ -173,7 +180,7 @@ _OPEN = {
 }
 _READING = {"killed": (FAILED,), "timeout": (DEPENDENCY,), "500": (DEPENDENCY,), "403": (DEPENDENCY,)}
 _SAVING = _READING | {"full": (FAILED, DEPENDENCY)}
-_ROTTEN = {
+_CORRUPTED = {
     "flip": (FAILED, UNPROVEN),
     "short": (FAILED, UNPROVEN),
     "lost": (FAILED, UNPROVEN),
@@ -186,12 +193,12 @@ STORE_TROUBLES = {
         "manifest": _SAVING,
         "commit": _SAVING,
     },
-    "restore": {"open": _OPEN, "snapshots": _READING, "manifest": _READING, "read": _READING | _ROTTEN},
-    "export": {"open": _OPEN, "snapshots": _READING, "manifest": _READING, "read": _READING | _ROTTEN},
+    "restore": {"open": _OPEN, "snapshots": _READING, "manifest": _READING, "read": _READING | _CORRUPTED},
+    "export": {"open": _OPEN, "snapshots": _READING, "manifest": _READING, "read": _READING | _CORRUPTED},
 }
 
 
-def _store() -> Iterator[Point]:
+def _repository_faults() -> Iterator[Point]:
     for verb, calls in STORE_TROUBLES.items():
         for call, troubles in calls.items():
             for trouble, exits in troubles.items():
@@ -199,7 +206,7 @@ def _store() -> Iterator[Point]:
 
 
 #: The processes that are running at each moment of a command.
-AT_WORK = {
+RUNNING_PROCESSES = {
     ("backup", "open"): ("hasteward",),
     ("backup", "dump"): ("hasteward", "restic", "helper", "producer"),
     ("backup", "manifest"): ("hasteward", "restic", "helper"),
@@ -212,8 +219,8 @@ AT_WORK = {
 }
 
 
-def _signals() -> Iterator[Point]:
-    for (verb, moment), processes in AT_WORK.items():
+def _signal_faults() -> Iterator[Point]:
+    for (verb, moment), processes in RUNNING_PROCESSES.items():
         for process, name in product(processes, ("SIGINT", "SIGTERM", "SIGKILL")):
             if process == "hasteward":
                 exits: tuple[int, ...] = (KILLED if name == "SIGKILL" else STOPPED,)
@@ -222,7 +229,7 @@ def _signals() -> Iterator[Point]:
             yield from _points(verb, [Signal(process, name, moment)], *exits)
 
 
-def _clocks() -> Iterator[Point]:
+def _clock_faults() -> Iterator[Point]:
     day, hour = 86400, 3600
     for verb, moment in (("backup", "dump"), ("restore", "load")):
         jumps: list[Injection] = [Clock(seconds, moment) for seconds in (day, -day, hour, -hour)]
@@ -232,7 +239,7 @@ def _clocks() -> Iterator[Point]:
     yield from _points("restore", [Clock(120, "load", asleep=True)], REFUSED)
 
 
-def _gone() -> Iterator[Point]:
+def _outages() -> Iterator[Point]:
     for verb, moment in (("backup", "dump"), ("restore", "load")):
         for what in ("pod", "container", "kubelet", "api"):
             yield from _points(verb, [Gone(what, moment)], FAILED, DEPENDENCY, UNPROVEN)
@@ -240,11 +247,11 @@ def _gone() -> Iterator[Point]:
 
 
 POINTS: tuple[Point, ...] = (
-    *_dump(),
-    *_load(),
-    *_api(),
-    *_store(),
-    *_signals(),
-    *_clocks(),
-    *_gone(),
+    *_dump_faults(),
+    *_load_faults(),
+    *_api_faults(),
+    *_repository_faults(),
+    *_signal_faults(),
+    *_clock_faults(),
+    *_outages(),
 )

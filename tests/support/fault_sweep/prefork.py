@@ -29,65 +29,68 @@ def preload() -> None:
     hasteward.cli.main.main(["version"])
 
 
-def jump(how: dict[str, Any]) -> None:
+def jump(clock: dict[str, Any]) -> None:
     """Make this process's clocks jump when it starts an exec that contains `match`."""
     from datetime import timedelta
 
     from hasteward.adapters.kubernetes.rest import KubernetesApi
     from hasteward.adapters.system import SystemClock
 
-    now, monotonic, start = SystemClock.now, SystemClock.monotonic, KubernetesApi.exec
+    real_now = SystemClock.now
+    real_monotonic = SystemClock.monotonic
+    real_exec = KubernetesApi.exec
     jumped = {"wall": timedelta(), "asleep": 0.0}
 
-    def exec_(self: Any, pod: Any, argv: Any, **more: Any) -> Any:
-        if how["match"] in " ".join(argv):
-            jumped["wall"] = timedelta(seconds=how["seconds"])
-            jumped["asleep"] = float(how["seconds"]) if how["asleep"] else 0.0
-        return start(self, pod, argv, **more)
+    def exec_(self: Any, pod: Any, argv: Any, **options: Any) -> Any:
+        if clock["match"] in " ".join(argv):
+            jumped["wall"] = timedelta(seconds=clock["seconds"])
+            jumped["asleep"] = float(clock["seconds"]) if clock["asleep"] else 0.0
+        return real_exec(self, pod, argv, **options)
 
     KubernetesApi.exec = exec_  # type: ignore[method-assign]
-    SystemClock.now = lambda self: now(self) + jumped["wall"]  # type: ignore[method-assign]
-    SystemClock.monotonic = lambda self: monotonic(self) + jumped["asleep"]  # type: ignore[method-assign]
+    SystemClock.now = lambda self: real_now(self) + jumped["wall"]  # type: ignore[method-assign]
+    SystemClock.monotonic = lambda self: real_monotonic(self) + jumped["asleep"]  # type: ignore[method-assign]
 
 
-def child(asked: dict[str, Any]) -> int:
+def child(request: dict[str, Any]) -> int:
+    """Run the requested command in this forked process, and return its exit status."""
     from hasteward.cli.main import main
 
-    os.chdir(asked["folder"])
+    os.chdir(request["folder"])
     for name, number in (("out", 1), ("err", 2)):
-        opened = os.open(asked[name], os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-        os.dup2(opened, number)
-        os.close(opened)
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    os.dup2(nothing, 0)
-    os.close(nothing)
+        descriptor = os.open(request[name], os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+        os.dup2(descriptor, number)
+        os.close(descriptor)
+    devnull = os.open(os.devnull, os.O_RDONLY)
+    os.dup2(devnull, 0)
+    os.close(devnull)
     os.environ.clear()
-    os.environ.update(asked["environment"])
-    if asked.get("clock"):
-        jump(asked["clock"])
+    os.environ.update(request["environment"])
+    if request.get("clock"):
+        jump(request["clock"])
     try:
-        return main(asked["argv"])
+        return main(request["argv"])
     finally:
         sys.stdout.flush()
         sys.stderr.flush()
 
 
 def serve() -> None:
-    orders = os.fdopen(os.dup(0), "r")
+    requests = os.fdopen(os.dup(0), "r")
     answers = os.fdopen(os.dup(1), "w")
-    for line in orders:
-        asked = json.loads(line)
-        if "wait" in asked:
-            _, status = os.waitpid(asked["wait"], 0)
+    for line in requests:
+        request = json.loads(line)
+        if "wait" in request:
+            _, status = os.waitpid(request["wait"], 0)
             answer: dict[str, int] = {"status": os.waitstatus_to_exitcode(status)}
         else:
             pid = os.fork()
             if pid == 0:
                 code = 70
                 try:
-                    orders.close()
+                    requests.close()
                     answers.close()
-                    code = child(asked)
+                    code = child(request)
                 finally:
                     os._exit(code)
             answer = {"pid": pid}
@@ -96,10 +99,11 @@ def serve() -> None:
 
 
 if __name__ == "__main__":
-    kept = os.dup(1)
+    # Standard output carries the answers, so what `preload` prints goes to standard error.
+    original_stdout = os.dup(1)
     os.dup2(2, 1)
     preload()
     sys.stdout.flush()
-    os.dup2(kept, 1)
-    os.close(kept)
+    os.dup2(original_stdout, 1)
+    os.close(original_stdout)
     serve()

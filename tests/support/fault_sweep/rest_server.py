@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 Step = tuple[str, str, int]
-_PIECE = 64 * 1024
+_PIECE_BYTES = 64 * 1024
 
 
 @dataclass
@@ -32,14 +32,15 @@ class Accident:
         """Count a request; returns whether the fault applies to it."""
         if self.released.is_set():
             return False
-        wanted, which, number = self.steps[0]
-        if (method, kind) != (wanted, which):
+        step_method, step_kind, step_count = self.steps[0]
+        if (method, kind) != (step_method, step_kind):
             return False
         self.count += 1
-        if self.count < number:
+        if self.count < step_count:
             return False
         if len(self.steps) > 1:
-            self.steps, self.count = self.steps[1:], 0
+            self.steps = self.steps[1:]
+            self.count = 0
             return False
         self.reached.set()
         return True
@@ -56,14 +57,13 @@ class Backend:
         self.unreadable_code = 500
         #: seconds between two pieces of an answer
         self.pause = 0.0
-        self.log: list[tuple[str, str, int]] = []
         #: the credentials that requests presented
         self.shown: set[str] = set()
         self.lock = threading.Lock()
         backend = self
 
         class Handler(_Handler):
-            home = backend
+            store = backend
 
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self._server.daemon_threads = True
@@ -72,6 +72,7 @@ class Backend:
         self._thread.start()
 
     def strike(self, *steps: Step, code: int = 0) -> Accident:
+        """Inject a fault, and return it. `Accident` explains the arguments."""
         self.accident = Accident(list(steps), code)
         return self.accident
 
@@ -88,31 +89,36 @@ class Backend:
         self._thread.join()
 
     def place(self, kind: str, name: str) -> Path:
+        """Return the path of a repository file."""
         if kind == "config":
             return self.root / "config"
-        return self.root / "data" / name[:2] / name if kind == "data" else self.root / kind / name
+        if kind == "data":
+            return self.root / "data" / name[:2] / name
+        return self.root / kind / name
 
     def names(self, kind: str) -> Iterator[Path]:
+        """Yield the paths of the repository's files of this type."""
         pattern = "*/*" if kind == "data" else "*"
         return (path for path in (self.root / kind).glob(pattern) if path.is_file())
 
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    home: Backend
+    store: Backend
 
-    def log_message(self, *_words: object) -> None:
+    def log_message(self, *_arguments: object) -> None:
         """Suppress request logging."""
 
     def _serve(self) -> None:
         parts = [part for part in urlsplit(self.path).path.split("/") if part]
-        kind, name = [*parts, "", ""][:2]
+        kind = parts[0] if parts else ""
+        name = parts[1] if len(parts) > 1 else ""
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         if self.headers.get("Transfer-Encoding") == "chunked":
-            body = self._chunks()
-        with self.home.lock:
-            self.home.shown.add(self.headers.get("Authorization", ""))
-            accident = self.home.accident
+            body = self._read_chunked_body()
+        with self.store.lock:
+            self.store.shown.add(self.headers.get("Authorization", ""))
+            accident = self.store.accident
             struck = accident is not None and accident.meets(self.command, kind)
         if accident is not None and struck and not accident.code:
             accident.released.wait()
@@ -121,14 +127,14 @@ class _Handler(BaseHTTPRequestHandler):
         if accident is not None and struck:
             self._answer(accident.code, b"an accident")
             return
-        if name in self.home.unreadable:
-            self._answer(self.home.unreadable_code, b"an unreadable file")
+        if name in self.store.unreadable:
+            self._answer(self.store.unreadable_code, b"an unreadable file")
             return
-        self._do(kind, name, body)
+        self._serve_file(kind, name, body)
 
     do_GET = do_HEAD = do_POST = do_DELETE = _serve  # noqa: N815 - the library's names
 
-    def _chunks(self) -> bytes:
+    def _read_chunked_body(self) -> bytes:
         body = b""
         while size := int(self.rfile.readline().strip() or b"0", 16):
             body += self.rfile.read(size)
@@ -136,34 +142,34 @@ class _Handler(BaseHTTPRequestHandler):
         self.rfile.readline()
         return body
 
-    def _do(self, kind: str, name: str, body: bytes) -> None:
+    def _serve_file(self, kind: str, name: str, body: bytes) -> None:
         if kind != "config" and not name:
-            rows = [{"name": path.name, "size": path.stat().st_size} for path in self.home.names(kind)]
-            kind_of = "application/vnd.x.restic.rest.v2"
-            self._answer(200, json.dumps(rows).encode(), content_type=kind_of)
+            listing = [{"name": path.name, "size": path.stat().st_size} for path in self.store.names(kind)]
+            content_type = "application/vnd.x.restic.rest.v2"
+            self._answer(200, json.dumps(listing).encode(), content_type=content_type)
             return
-        place = self.home.place(kind, name)
+        file = self.store.place(kind, name)
         match self.command:
             case "POST":
-                place.parent.mkdir(parents=True, exist_ok=True)
-                partial = place.with_name(f"{place.name}.part")
+                file.parent.mkdir(parents=True, exist_ok=True)
+                partial = file.with_name(f"{file.name}.part")
                 partial.write_bytes(body)
-                partial.rename(place)
+                partial.rename(file)
                 self._answer(200, b"")
             case "DELETE":
-                place.unlink(missing_ok=True)
+                file.unlink(missing_ok=True)
                 self._answer(200, b"")
-            case _ if not place.exists():
+            case _ if not file.exists():
                 self._answer(404, b"")
             case _:
-                self._send(place.read_bytes())
+                self._send(file.read_bytes())
 
     def _send(self, data: bytes) -> None:
-        asked = self.headers.get("Range", "")
-        if not asked.startswith("bytes="):
+        byte_range = self.headers.get("Range", "")
+        if not byte_range.startswith("bytes="):
             self._answer(200, data)
             return
-        first, _, last = asked.removeprefix("bytes=").partition("-")
+        first, _, last = byte_range.removeprefix("bytes=").partition("-")
         end = int(last) + 1 if last else len(data)
         self._answer(206, data[int(first) : end])
 
@@ -173,7 +179,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         if self.command != "HEAD":
-            for start in range(0, len(body), _PIECE):
+            for start in range(0, len(body), _PIECE_BYTES):
                 if start:
-                    time.sleep(self.home.pause)
-                self.wfile.write(body[start : start + _PIECE])
+                    time.sleep(self.store.pause)
+                self.wfile.write(body[start : start + _PIECE_BYTES])

@@ -58,7 +58,8 @@ class Server(ToyServers):
 
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         if status := self.dies.get(argv[0], 0):
-            return Result(BODY[:1234] if argv[0] == "toydump" else b"", b"the program says why\n", status)
+            partial_output = BODY[:1234] if argv[0] == "toydump" else b""
+            return Result(partial_output, b"the program says why\n", status)
         return super().__call__(pod, argv, stdin)
 
 
@@ -83,12 +84,12 @@ class SweepRepository(FakeRepository):
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
     ) -> Iterator[SaveStream]:
         with super().save(path, tags, time, stall_seconds=stall_seconds) as stream:
-            yield _Telling(self, stream)
+            yield _ReportingSaveStream(self, stream)
 
 
 @dataclass
-class _Telling:
-    home: FakeRepository
+class _ReportingSaveStream:
+    repository: FakeRepository
     stream: SaveStream
 
     def write(self, data: bytes | memoryview) -> None:
@@ -99,5 +100,5 @@ class _Telling:
 
     def commit(self) -> Saved:
         saved = self.stream.commit()
-        self.home.on_call("save.committed")
+        self.repository.on_call("save.committed")
         return saved

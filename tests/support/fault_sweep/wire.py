@@ -14,11 +14,14 @@ from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output, 
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_lab.damage import NORMAL_CLOSE, SUCCESS, Frame, damaged
 
-_NUMBER = {"stdout": 1, "stderr": 2, "status": 3}
-_NAME: dict[Channel, Any] = {Channel.STDOUT: "stdout", Channel.STDERR: "stderr"}
+_CHANNEL_NUMBERS = {"stdout": 1, "stderr": 2, "status": 3}
+_CHANNEL_NAMES: dict[Channel, Any] = {Channel.STDOUT: "stdout", Channel.STDERR: "stderr"}
+_BINARY_OPCODE = 2
+#: the message with which the client closes channel 0
+_CLOSE_STDIN = b"\xff\x00"
 #: The pump reads before it checks the clock, so this short timeout only affects real stalls.
 _STALL_SECONDS = 0.001
-_LOST = {
+_LOSS_MESSAGES = {
     "cut": "the connection ended without a close frame",
     "abort": "the connection was lost (Connection reset by peer)",
 }
@@ -69,75 +72,76 @@ class Wire:
         self._process = process
         self._accident = accident
         self._input = bytearray()
-        self._told: list[Frame] = []
-        self._bytes = bytearray()
+        self._queued_frames: list[Frame] = []
+        self._unread_bytes = bytearray()
         self._lost = ""
-        self._silent = False
-        self._concluded = False
+        self._is_stalled = False
+        self._has_finished = False
         if not upload:
-            self._conclude()
+            self._finish_process()
 
     # -- the client's side
 
     def write(self, data: memoryview) -> int:
-        if self._lost in _LOST:
-            raise StreamBroken(_LOST[self._lost])
-        if self._silent:
+        if self._lost in _LOSS_MESSAGES:
+            raise StreamBroken(_LOSS_MESSAGES[self._lost])
+        if self._is_stalled:
             return 0
         opcode, payload = _client_frame(bytes(data))
-        if opcode == 2 and payload == b"\xff\x00":
-            self._conclude()
-        elif opcode == 2:
-            self._take(payload[1:])
+        if opcode == _BINARY_OPCODE and payload == _CLOSE_STDIN:
+            self._finish_process()
+        elif opcode == _BINARY_OPCODE:
+            self._receive_input(payload[1:])
         return len(data)
 
     def read_into(self, space: memoryview) -> int | None:
-        if not self._bytes and self._told:
-            self._tell(self._told.pop(0))
-        if self._bytes:
-            count = min(len(space), len(self._bytes))
-            space[:count] = self._bytes[:count]
-            del self._bytes[:count]
+        if not self._unread_bytes and self._queued_frames:
+            self._deliver(self._queued_frames.pop(0))
+        if self._unread_bytes:
+            count = min(len(space), len(self._unread_bytes))
+            space[:count] = self._unread_bytes[:count]
+            del self._unread_bytes[:count]
             return count
         if self._lost:
-            raise StreamBroken(_LOST[self._lost])
+            raise StreamBroken(_LOSS_MESSAGES[self._lost])
         return None
 
     def wait(self, seconds: float, *, to_write: bool) -> None:
-        assert self._silent or self._told or self._bytes, "nothing will ever come"
+        assert self._is_stalled or self._queued_frames or self._unread_bytes, "nothing will ever come"
 
     def close(self, farewell: bytes = b"") -> None:
         pass
 
     # -- the server's side
 
-    def _take(self, data: bytes) -> None:
+    def _receive_input(self, data: bytes) -> None:
         accident = self._accident
         before = len(self._input)
         self._input += data
         if accident is None or accident.channel != "stdin" or not before <= accident.at < len(self._input):
             return
-        at = accident.at
+        offset = accident.at
         match accident.damage:
             case "flip":
-                self._input[at] ^= 1
+                self._input[offset] ^= 1
             case "duplicate":
-                self._input[at:at] = self._input[at : at + 1]
+                self._input[offset:offset] = self._input[offset : offset + 1]
             case "missing":
-                del self._input[at]
+                del self._input[offset]
             case "false":
-                self._told = [Frame("status", SUCCESS), Frame("close", NORMAL_CLOSE)]
+                self._queued_frames = [Frame("status", SUCCESS), Frame("close", NORMAL_CLOSE)]
             case "stall":
-                self._silent = True
+                self._is_stalled = True
             case lost:
-                del self._input[at:]
-                self._conclude()  # the process saw a plain end of file
-                self._told, self._lost = [], lost
+                del self._input[offset:]
+                self._finish_process()  # the process saw a plain end of file
+                self._queued_frames = []
+                self._lost = lost
 
-    def _conclude(self) -> None:
-        if self._concluded:  # a process that has sent everything only waits for EOF
+    def _finish_process(self) -> None:
+        if self._has_finished:  # a process that has sent everything only waits for EOF
             return
-        self._concluded = True
+        self._has_finished = True
         self._process.send(bytes(self._input))
         self._process.finish_input()
         frames = list(_frames(self._process))
@@ -145,16 +149,18 @@ class Wire:
         if accident is not None and accident.channel != "stdin":
             channel = cast("Any", accident.channel)
             frames = damaged(frames, channel, accident.damage, accident.place)
-        self._told = frames
+        self._queued_frames = frames
 
-    def _tell(self, frame: Frame) -> None:
+    def _deliver(self, frame: Frame) -> None:
         if frame.act == "stall":
-            self._silent, self._told = True, []
+            self._is_stalled = True
+            self._queued_frames = []
         elif frame.act in {"cut", "abort"}:
-            self._lost, self._told = frame.act, []
+            self._lost = frame.act
+            self._queued_frames = []
         else:
-            wire = _server_frame(frame)
-            self._bytes += wire[: len(wire) // 2] if frame.act == "half" else wire
+            encoded = _server_frame(frame)
+            self._unread_bytes += encoded[: len(encoded) // 2] if frame.act == "half" else encoded
 
 
 def _frames(process: ExecStream) -> Iterator[Frame]:
@@ -162,7 +168,7 @@ def _frames(process: ExecStream) -> Iterator[Frame]:
     while (item := process.receive()) is not None:
         match item:
             case Output(channel, data):
-                yield Frame(_NAME[channel], bytes(data))
+                yield Frame(_CHANNEL_NAMES[channel], bytes(data))
             case ExitStatus(success=True):
                 yield Frame("status", SUCCESS)
             case ExitStatus(exit_code=code, message=message):
@@ -173,22 +179,26 @@ def _frames(process: ExecStream) -> Iterator[Frame]:
 
 
 def _server_frame(frame: Frame) -> bytes:
+    """Encode a frame for the WebSocket: 0x88 begins a close frame, and 0x82 a binary frame."""
     if frame.channel == "close":
         return struct.pack("!BB", 0x88, len(frame.payload)) + frame.payload
-    body = bytes((_NUMBER[frame.channel],)) + frame.payload
-    head = (
-        struct.pack("!BB", 0x82, len(body)) if len(body) < 126 else struct.pack("!BBH", 0x82, 126, len(body))
-    )
-    return head + body
+    body = bytes((_CHANNEL_NUMBERS[frame.channel],)) + frame.payload
+    if len(body) < 126:
+        header = struct.pack("!BB", 0x82, len(body))
+    else:
+        header = struct.pack("!BBH", 0x82, 126, len(body))
+    return header + body
 
 
 def _client_frame(data: bytes) -> tuple[int, bytes]:
-    """Opcode and unmasked payload; the pump writes whole frames."""
-    size, start = data[1] & 0x7F, 2
-    if size > 125:
+    """Return the opcode and the unmasked payload of a WebSocket frame. The pump writes whole frames."""
+    size = data[1] & 0x7F
+    start = 2
+    if size > 125:  # the size follows in 2 or 8 bytes
         start = 4 if size == 126 else 10
         size = int.from_bytes(data[2:start], "big")
-    mask, masked = data[start : start + 4], data[start + 4 :]
+    mask = data[start : start + 4]
+    masked = data[start + 4 :]
     assert len(masked) == size
     repeated = (mask * (size // 4 + 1))[:size]
     plain = int.from_bytes(masked, "big") ^ int.from_bytes(repeated, "big")
