@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from pages import steps, typed_in, untrue
+from pages import run_in_shell, steps, unprinted_lines
 
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
@@ -60,10 +60,10 @@ def test_the_database_comes_back(kept: Path, tmp_path: Path, section: str, names
         path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         environment = {"HOME": str(tmp_path), "PATH": path, "KUBECONFIG": str(lab.kubeconfig)}
 
-        statuses, said = typed_in(commands, tmp_path, environment, interpreter="bash")
+        statuses, said = run_in_shell(commands, tmp_path, environment, interpreter="bash")
 
         assert statuses == [0] * len(found), "".join(said)
-        assert list(untrue(found, said)) == []
+        assert list(unprinted_lines(found, said)) == []
         assert (
             lab.psql(lab.primary, "SELECT count(*), sum(n), max(word) FROM t", "app").strip() == "2|21|twenty"
         )

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from pages import steps, typed_in, untrue
+from pages import run_in_shell, steps, unprinted_lines
 from real_restic import cheap_repository, environment, program, scratch  # noqa: F401  fixtures
 from stores import needs, rest_server
 
@@ -98,10 +98,12 @@ def test_the_page_runs_and_no_secret_is_left_or_shown(
     with rest_server(served, {LOGIN["RESTIC_REST_USERNAME"]: LOGIN["RESTIC_REST_PASSWORD"]}) as server:
         config = block("toml").replace("https://backups.example.org", server)
         (home / ".config" / "hasteward" / "config.toml").write_text(config)
-        statuses, said = typed_in([*(one.command for one in found), *then], home, desk, interpreter="bash")
+        statuses, said = run_in_shell(
+            [*(one.command for one in found), *then], home, desk, interpreter="bash"
+        )
 
     assert statuses == [*(one.status for one in found), 0, 0, 0], "".join(said)
-    assert list(untrue(found, said[: len(found)])) == [], "".join(said)
+    assert list(unprinted_lines(found, said[: len(found)])) == [], "".join(said)
     states = re.findall(
         r'_state\{.*?(?:cluster="(\w+)".*)?repository="(\w+)",state="(.*)"', (home / "fleet.prom").read_text()
     )

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from own_machine import NOBODY, Machine
-from pages import Step, steps, untrue
+from pages import Step, steps, unprinted_lines
 
 from hasteward_lab.repository import write_repository
 
@@ -82,7 +82,7 @@ def test_the_data_comes_back_and_the_backups_go_on(release: str, name: str, tmp_
     said = new.at_a_terminal(SERVER + typed + NEXT_NIGHT, answers)
 
     printed = [f"next: {step.command}" for step in (*restores, timer)]
-    assert list(untrue([Step(init.command, shown=init.shown)], [said])) == [], said
+    assert list(unprinted_lines([Step(init.command, shown=init.shown)], [said])) == [], said
     assert [line for line in said.splitlines() if line.startswith("next: ")][:3] == printed
     assert PASSWORD not in said
     assert (new.folder / "sum").read_text() == "5050\n"

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from pages import Step, steps, typed_in, untrue
+from pages import Step, run_in_shell, steps, unprinted_lines
 
 ROOT = Path(__file__).parents[2]
 QUICKSTART = ROOT / "docs/start/quickstart-kubernetes.md"
@@ -52,11 +52,11 @@ def test_the_quickstart_runs_as_it_is_written(shell: tuple[str, dict[str, str]],
     # Use the test's own lab name.
     commands = [re.sub(r"(hasteward lab [a-z]+)", rf"\1 --name {name}", step.command) for step in found]
 
-    statuses, outputs = typed_in(commands, tmp_path, environment, seconds=TIMEOUT)
+    statuses, outputs = run_in_shell(commands, tmp_path, environment, seconds=TIMEOUT)
 
     outputs = [said.replace(name, "lab") for said in outputs]
     assert statuses == [step.status for step in found], "".join(outputs)
-    assert list(untrue(found, outputs)) == [], "".join(outputs)
+    assert list(unprinted_lines(found, outputs)) == [], "".join(outputs)
     assert list(tmp_path.rglob("first-backup*")) == []
 
 
@@ -78,4 +78,4 @@ def test_shown_output_that_was_not_printed_is_detected() -> None:
     shown = [Step("a", 0, ["Snapshot f110991c is saved", "  took    6.1 s", "all is well"])]
     said = ["noise\nSnapshot 0b088f65 is saved\n  took   0.2 s\nall is not well\n"]
 
-    assert list(untrue(shown, said)) == ["$ a: all is well"]
+    assert list(unprinted_lines(shown, said)) == ["$ a: all is well"]

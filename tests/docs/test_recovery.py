@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from local_servers import free_port
-from pages import steps, typed_in, untrue
+from pages import run_in_shell, steps, unprinted_lines
 
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
@@ -52,11 +52,11 @@ class Machine:
         known = {"HOME": str(self.folder), "PATH": f"{self.programs}:/usr/bin:/bin", "LC_ALL": "C.UTF-8"}
         assert shutil.which("hasteward", path=known["PATH"]) is None
 
-        statuses, said = typed_in(commands, self.folder, known | environment, interpreter="bash")
+        statuses, said = run_in_shell(commands, self.folder, known | environment, interpreter="bash")
         said = [text.replace(str(self.tool.folder), "") for text in said]
 
         assert statuses == [0] * len(found), "".join(said)
-        assert list(untrue(found, said)) == [], "".join(said)
+        assert list(unprinted_lines(found, said)) == [], "".join(said)
         return said[len(first) :]
 
     @staticmethod

@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from pages import steps, untrue
+from pages import steps, unprinted_lines
 
 pytestmark = [
     pytest.mark.timeout(3600),
@@ -168,7 +168,7 @@ def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: De
     assert list(debian.folder.glob("var/mail/admin/new/*")) == []
 
     outputs = [debian.sh(check.command) for check in checks]
-    assert list(untrue(checks, outputs)) == []
+    assert list(unprinted_lines(checks, outputs)) == []
     (test_mail,) = debian.wait_for("var/mail/admin/new/*")
     test_mail.unlink()
 
@@ -203,6 +203,6 @@ def test_the_readme_leads_to_a_first_backup(debian: Debian) -> None:
     output = debian.sh("\n".join([ensurepath, *(step.command for step in first_backup)]))
     debian.sh(fewer_engines.command, online=True)
 
-    assert list(untrue(first_backup[-1:], [output])) == []
+    assert list(unprinted_lines(first_backup[-1:], [output])) == []
     engines = json.loads(debian.sh(f"{ensurepath}; hasteward engines --output json"))["data"]["engines"]
     assert [engine["name"] for engine in engines] == ["cnpg", "vault"]

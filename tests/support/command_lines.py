@@ -27,7 +27,7 @@ backups_path = "{--backups-path}"
 """
 
 #: These commands call restic, S3, Docker, mail or a scratch server directly, so they cannot run on fakes.
-OF_REAL_REPOSITORIES = {
+NOT_ON_FAKES = {
     "check",
     "config init",
     "copy",
@@ -57,7 +57,7 @@ def settings(
     return resolve([BY_NAME[name] for name in names], given, environ, BY_NAME, engines or {})
 
 
-def typed(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
+def valid_arguments(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
     """Return valid arguments for a command. `there` selects cluster and repository; files go in `folder`."""
     spec = CATALOG[command]
     jobs = folder / "jobs.toml"

@@ -9,7 +9,7 @@ RESTIC = {"repository": "/backups", "passwordSecretRef": {"name": "restic", "nam
 FIVE_FIELDS = "a schedule has five fields"
 
 
-def made(kind: str, spec: dict[str, Any], name: str = "one") -> dict[str, Any]:
+def custom_object(kind: str, spec: dict[str, Any], name: str = "one") -> dict[str, Any]:
     """Build an object; namespaced kinds go into `default`."""
     metadata = {"name": name}
     if kind == "StandaloneDatabase":
@@ -18,8 +18,8 @@ def made(kind: str, spec: dict[str, Any], name: str = "one") -> dict[str, Any]:
 
 
 GOOD = [
-    made("BackupPolicy", {}, "bare"),
-    made(
+    custom_object("BackupPolicy", {}, "bare"),
+    custom_object(
         "BackupPolicy",
         {
             "backupSchedule": "0 2 * * *",
@@ -30,7 +30,7 @@ GOOD = [
         },
         "default",
     ),
-    made(
+    custom_object(
         "BackupPolicy",
         {
             "backupSchedule": "H H * * *",
@@ -46,7 +46,7 @@ GOOD = [
         },
         "every-field",
     ),
-    made(
+    custom_object(
         "BackupRepository",
         {
             "restic": {
@@ -57,45 +57,53 @@ GOOD = [
         },
         "local-backups",
     ),
-    made(
+    custom_object(
         "StandaloneDatabase", {"dbType": "files", "paths": ["/srv"], "secretRef": {"name": "login"}}, "shop"
     ),
 ]
 BAD = [
-    (made("BackupPolicy", {"backupSchedule": "0 2 * *"}), FIVE_FIELDS),
-    (made("BackupPolicy", {"verifySchedule": "0 0 2 * * *"}), FIVE_FIELDS),
-    (made("BackupPolicy", {"checkSchedule": "@reboot"}), FIVE_FIELDS),
-    (made("BackupPolicy", {"repositories": [""]}), "spec.repositories[0] in body should be at least 1 chars"),
-    (made("BackupPolicy", {"copyTo": ["No Name"]}), "spec.copyTo[0] in body should match"),
+    (custom_object("BackupPolicy", {"backupSchedule": "0 2 * *"}), FIVE_FIELDS),
+    (custom_object("BackupPolicy", {"verifySchedule": "0 0 2 * * *"}), FIVE_FIELDS),
+    (custom_object("BackupPolicy", {"checkSchedule": "@reboot"}), FIVE_FIELDS),
     (
-        made("BackupPolicy", {"repositories": ["a"], "copyTo": ["a"]}),
+        custom_object("BackupPolicy", {"repositories": [""]}),
+        "spec.repositories[0] in body should be at least 1 chars",
+    ),
+    (custom_object("BackupPolicy", {"copyTo": ["No Name"]}), "spec.copyTo[0] in body should match"),
+    (
+        custom_object("BackupPolicy", {"repositories": ["a"], "copyTo": ["a"]}),
         "copyTo contains a repository that is also",
     ),
     (
-        made(
+        custom_object(
             "BackupPolicy",
             {"retention": dict.fromkeys(("keepLast", "keepDaily", "keepWeekly", "keepMonthly"), 0)},
         ),
         "the retention keeps nothing",
     ),
     (
-        made("BackupPolicy", {"retention": {"keepWithin": "5x"}}),
+        custom_object("BackupPolicy", {"retention": {"keepWithin": "5x"}}),
         "spec.retention.keepWithin in body should match",
     ),
-    (made("BackupPolicy", {"mode": "heal"}), 'supported values: "triage", "repair", "disabled"'),
-    (made("BackupPolicy", {"healTimeout": 0}), "should be greater than or equal to 1"),
-    (made("BackupPolicy", {"timeZone": "Mars; rm"}), "spec.timeZone in body should match"),
-    (made("BackupRepository", {"restic": {"repository": "/backups"}}), "spec.restic.passwordSecretRef"),
+    (custom_object("BackupPolicy", {"mode": "heal"}), 'supported values: "triage", "repair", "disabled"'),
+    (custom_object("BackupPolicy", {"healTimeout": 0}), "should be greater than or equal to 1"),
+    (custom_object("BackupPolicy", {"timeZone": "Mars; rm"}), "spec.timeZone in body should match"),
     (
-        made("BackupRepository", {"restic": {**RESTIC, "repository": "s3:https://h/b", "volumeClaim": "c"}}),
+        custom_object("BackupRepository", {"restic": {"repository": "/backups"}}),
+        "spec.restic.passwordSecretRef",
+    ),
+    (
+        custom_object(
+            "BackupRepository", {"restic": {**RESTIC, "repository": "s3:https://h/b", "volumeClaim": "c"}}
+        ),
         "volumeClaim requires a repository that is a path",
     ),
     (
-        made(
+        custom_object(
             "BackupRepository",
             {"restic": {**RESTIC, "passwordSecretRef": {"name": "../../x", "namespace": "vault"}}},
         ),
         "spec.restic.passwordSecretRef.name in body should match",
     ),
-    (made("StandaloneDatabase", {"dbType": "oracle"}), "spec.dbType: Unsupported value"),
+    (custom_object("StandaloneDatabase", {"dbType": "oracle"}), "spec.dbType: Unsupported value"),
 ]

@@ -11,7 +11,7 @@ from typing import Any
 from hasteward import ClusterRef, RunFailed
 from hasteward.testing import VirtualClock
 
-TOP = """\
+COMMON_SETTINGS = """\
 engine = "toy"
 namespace = "db"
 backups_path = "/nowhere/store"
@@ -38,7 +38,7 @@ class Machine:
 
     def configured(self, text: str) -> None:
         """Write the configuration file: the common settings, followed by `text`."""
-        self.file.write_text(TOP + text)
+        self.file.write_text(COMMON_SETTINGS + text)
 
     def __call__(self, *argv: str) -> Any:
         return self.cli(*argv, "--config", str(self.file))

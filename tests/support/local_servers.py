@@ -33,7 +33,7 @@ def mariadb_11_8() -> Iterator[None]:
         yield
 
 
-def of_users(schemas: str) -> list[str]:
+def user_databases(schemas: str) -> list[str]:
     """Return the names in the output of SHOW DATABASES, without the system schemas and our own."""
     return [name for name in schemas.splitlines() if name not in _SYSTEM_SCHEMAS]
 

@@ -15,12 +15,12 @@ def ls(steward: Any, *place: str, **options: Any) -> LsData:
     return data
 
 
-def named(steward: Any, *place: str, **options: Any) -> dict[str, Item]:
+def entries_by_name(steward: Any, *place: str, **options: Any) -> dict[str, Item]:
     """Return the entries that `ls` lists, by name."""
     return {item.name: item for item in ls(steward, *place, **options).entries}
 
 
-def bring_back(steward: Any, item: Any, **options: Any) -> None:
+def restore_entry(steward: Any, item: Any, **options: Any) -> None:
     """Restore an entry with the settings that `ls` gives for it."""
     settings = dict(item.restore)
     databases = settings.pop("database", ())

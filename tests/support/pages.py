@@ -57,7 +57,7 @@ def documented_grants(database: str, purpose: str) -> str:
     return str(block)
 
 
-def typed_in(
+def run_in_shell(
     commands: Iterable[str],
     folder: Path,
     environment: Mapping[str, str],
@@ -92,7 +92,7 @@ def typed_in(
     return statuses, outputs
 
 
-def untrue(page_steps: Sequence[Step], outputs: Sequence[str]) -> Iterator[str]:
+def unprinted_lines(page_steps: Sequence[Step], outputs: Sequence[str]) -> Iterator[str]:
     """Yield each line that the page shows but the command did not print."""
     for step, output in zip(page_steps, outputs, strict=True):
         printed = {_normalize(line) for line in output.splitlines()}

@@ -154,7 +154,7 @@ class Processes:
             time.sleep(0.02)
         return survivors
 
-    def told(self, pid: int) -> bytes:
+    def argv_and_environment(self, pid: int) -> bytes:
         """Return a process's arguments and environment, which other processes can read."""
         return self._read(pid, "cmdline") + self._read(pid, "environ")
 

@@ -48,7 +48,7 @@ class Replicas:
         """Return the leader's port, or 0 unless exactly one replica leads."""
         leading = []
         for port, process in self._running.items():
-            assert process.poll() is None, self.words()
+            assert process.poll() is None, self.logs()
             with suppress(OSError):
                 if metrics(port).get("leader"):
                     leading.append(port)
@@ -57,13 +57,13 @@ class Replicas:
     def end_leader(self, by: signal.Signals) -> int:
         """Send a signal to the leader, and start a replica in its place. Returns its exit status."""
         port = self.leader()
-        assert port, self.words()
+        assert port, self.logs()
         self._running[port].send_signal(by)
         status = self._running.pop(port).wait(150)
         self.start()
         return status
 
-    def words(self) -> str:
+    def logs(self) -> str:
         """The log tails of all replicas."""
         files = sorted(self._site.folder.glob("*.log"), key=lambda file: file.stat().st_mtime)
         return "\n".join(f"{file.name}: {file.read_text(errors='replace')[-3000:]}" for file in files)

@@ -20,7 +20,7 @@ CUT = -1
 Trouble = Callable[[str, str], int]
 
 
-def none(_method: str, _path: str) -> int:
+def no_trouble(_method: str, _path: str) -> int:
     """Inject no failure."""
     return 0
 
@@ -33,7 +33,7 @@ class Store(ThreadingHTTPServer):
     def __init__(self, folder: Path) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.folder = folder
-        self.trouble: Trouble = none
+        self.trouble: Trouble = no_trouble
 
     @property
     def location(self) -> str:

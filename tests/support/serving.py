@@ -40,7 +40,7 @@ from hasteward_lab.lab import Lab
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 NAMESPACE = "hasteward"
-SPACES = Resource("", "v1", "namespaces")
+NAMESPACES = Resource("", "v1", "namespaces")
 
 
 class JumpingClock(SystemClock):
@@ -88,7 +88,7 @@ class Site:
         subprocess.run([*apply, str(DEPLOY / "crds")], check=True, capture_output=True)
         for name in (NAMESPACE, "hasteward-drills"):
             with suppress(ApiConflict):
-                self.api.create(SPACES, "", {"metadata": {"name": name}})
+                self.api.create(NAMESPACES, "", {"metadata": {"name": name}})
         secret = {"metadata": {"name": "restic"}, "stringData": {"password": "correct horse"}}
         self.api.create(SECRETS, NAMESPACE, secret)
         for name in ("near", "far"):
@@ -181,7 +181,7 @@ def until(condition: Callable[[], bool], seconds: float, what: Callable[[], Any]
         time.sleep(0.1)
 
 
-class Beside:
+class RoutingApi:
     """Routes one namespace and one API group to an in-memory server, and the rest to the lab's."""
 
     def __init__(self, lab: Kubernetes, other: Kubernetes, cluster: ClusterRef, group: str) -> None:

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 from local_servers import free_port
 
-EVERYTHING = ("Admin", "Read", "Write", "List", "Tagging")
+ALL_PERMISSIONS = ("Admin", "Read", "Write", "List", "Tagging")
 
 
 def needs(program: str) -> pytest.MarkDecorator:
@@ -51,8 +51,8 @@ def rest_server(
 def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]]) -> Iterator[str]:
     """Run an S3 server; yields its URL without ``s3:``.
 
-    `identities` maps each access key to its secret and permissions (`EVERYTHING`, or ``Read:BUCKET`` and the
-    like).
+    `identities` maps each access key to its secret and permissions (`ALL_PERMISSIONS`, or ``Read:BUCKET``
+    and the like).
     """
     ports = [free_port() for _ in range(4)]
     master_port, volume_port, filer_port, s3_port = map(str, ports)

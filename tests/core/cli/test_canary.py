@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from command_lines import COMMANDS, typed
+from command_lines import COMMANDS, valid_arguments
 
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.canaries import in_files, in_text
@@ -70,7 +70,7 @@ def test_no_command_prints_or_writes_a_secret(
 ) -> None:
     looked("backup", *there)
 
-    assert looked(*typed(command, there, tmp_path)) == []
+    assert looked(*valid_arguments(command, there, tmp_path)) == []
     assert (tmp_path / "report").exists()
 
 
@@ -97,7 +97,7 @@ def test_an_error_that_contains_the_password_is_redacted(
 ) -> None:
     tell(cli, kind(f"restic said {canaries['password']} and ended"))
 
-    assert looked(*typed(command, there, tmp_path)) == []
+    assert looked(*valid_arguments(command, there, tmp_path)) == []
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from command_lines import COMMANDS, OF_REAL_REPOSITORIES, typed
+from command_lines import COMMANDS, NOT_ON_FAKES, valid_arguments
 
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, OutputMode
@@ -78,9 +78,7 @@ def test_json_is_one_document_with_the_whole_head(cli: Any, there: tuple[str, ..
 
 
 # serve answers only when it is stopped
-@pytest.mark.parametrize(
-    "command", sorted(set(with_schema(Catalog())) - OF_REAL_REPOSITORIES - {"serve", "worker"})
-)
+@pytest.mark.parametrize("command", sorted(set(with_schema(Catalog())) - NOT_ON_FAKES - {"serve", "worker"}))
 def test_the_schema_describes_the_answer(
     command: str, cli: Any, there: tuple[str, ...], tmp_path: Path
 ) -> None:
@@ -91,7 +89,7 @@ def test_the_schema_describes_the_answer(
     if command == "repair":
         cli.machine.harm("stopped", "box-3")
 
-    envelope = cli(*typed(command, there, tmp_path), "--output", "json").envelope
+    envelope = cli(*valid_arguments(command, there, tmp_path), "--output", "json").envelope
 
     document = schema(command)
     assert set(envelope) == set(document["properties"]) == set(document["required"])
@@ -112,7 +110,7 @@ def test_json_is_alone_on_standard_output(
 ) -> None:
     cli("backup", *there)
 
-    done = cli(*typed(command, there, tmp_path), "--output", "json")
+    done = cli(*valid_arguments(command, there, tmp_path), "--output", "json")
 
     assert json.loads(done.out)["command"] == command
 

@@ -55,7 +55,7 @@ def assert_the_next_run_just_works(world: Any, body: bytes, verb: str) -> None:
 def play(world: Any, body: bytes, old: bytes, point: table.Point) -> int:
     live = body
     if point.verb != "backup":
-        world.restored_by_hand()
+        world.prepare_restore()
         live = old
     world.arm(point)
     done = world.run(point.verb)
@@ -104,7 +104,7 @@ def test_any_call_failing_leaves_no_lie_no_lock_and_no_half(
     for k in itertools.count(1):
         world = sweep_world()
         if verb != "backup":
-            world.restored_by_hand()
+            world.prepare_restore()
         world.fail_call(k, code)
         done = world.run(verb)
         world.disarm()

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from ls_kit import bring_back, ls, named
+from ls_kit import entries_by_name, ls, restore_entry
 
 from hasteward import InvalidInput
 
@@ -64,13 +64,13 @@ def test_each_odd_name_restores_that_file_alone(either: Any, site: Path, names: 
     either.backup()
     write(folder, live := dict.fromkeys(ODD + SIMILAR, "live"))
 
-    items = named(either, *named(either, str(site))[folder.name].place)
+    items = entries_by_name(either, *entries_by_name(either, str(site))[folder.name].place)
 
     assert items.keys() == live.keys()
     assert ls(either, recursive=True).entries[2:] == tuple(items.values())
     assert ls(either, *items["a\udcff"].place).entry == items["a\udcff"]
     for name in names:
-        bring_back(either, items[name])
+        restore_entry(either, items[name])
         live[name] = "saved"
         assert texts(folder) == live
 
@@ -107,7 +107,7 @@ def test_one_of_two_directories_is_restored_despite_the_exclusions_of_the_other(
     streamed.backup()
     write(site, {"a/f": "live", "b/f": "live"})
 
-    bring_back(streamed, ls(streamed).entries[0])
+    restore_entry(streamed, ls(streamed).entries[0])
 
     assert texts(site) == {"a/f": "saved", "b/f": "live"}
 
@@ -121,13 +121,13 @@ def test_each_table_of_postgresql_comes_back_by_its_entry(app: Any, keeper: Any)
     keeper.backup(exclude_table_data=("public.t",))
     app.psql(f"DROP TABLE {', '.join(tables.values())}", "app")
 
-    items = named(keeper, "app")
+    items = entries_by_name(keeper, "app")
 
     emptied = items.pop("public.t")
     assert (emptied.size, emptied.restore, emptied.note) == (None, None, "saved without rows")
     assert items.keys() == tables.keys()
     for name, sql in tables.items():
-        bring_back(keeper, items[name])
+        restore_entry(keeper, items[name])
         assert app.psql(f"TABLE {sql}", "app").strip() == "7"
     with pytest.raises(InvalidInput) as refused:
         keeper.restore("app", table="nothing")
@@ -147,7 +147,7 @@ def test_all_tables_are_listed_even_if_the_manifest_is_full(
     app.psql("CREATE TABLE a AS SELECT 1; CREATE TABLE b AS SELECT 1", "app")
     keeper.backup(databases=("app",))
 
-    items = named(keeper, "app")
+    items = entries_by_name(keeper, "app")
 
     assert list(items) == ["public.a", "public.b", "public.t"]
     assert [item.size is not None for item in items.values()] == sized
@@ -165,8 +165,8 @@ def test_a_table_of_mariadb_comes_back_by_its_entry(shop: Any, steward: Any) -> 
     shop.sql(f"DROP TABLE {odd}", "few")
 
     database, table, emptied = ls(steward, recursive=True).entries
-    bring_back(steward, table)
-    bring_back(steward, database, rename="again")
+    restore_entry(steward, table)
+    restore_entry(steward, database, rename="again")
 
     assert (table.name, (table.size or 0) // 1000, emptied.restore) == ("-a.b `*'", 9, None)
     assert shop.sql(f"SELECT count(*) FROM few.{odd} a, again.{odd} b").strip() == "1"  # noqa: S608  a constant

@@ -325,7 +325,7 @@ class SweepWorld:
         leases = [body for (title, _, _), body in self.kubernetes.objects.items() if title == LEASES.title]
         return str(leases[0]["spec"]["holderIdentity"]) if leases else ""
 
-    def restored_by_hand(self) -> None:
+    def prepare_restore(self) -> None:
         """Prepare for a restore: take a proven backup, then damage the live data."""
         self.target.unlink(missing_ok=True)
         assert self.run("backup").code == 0

@@ -124,7 +124,7 @@ def test_no_process_of_a_save_gets_the_password_and_the_helper_no_other_secret(
 ) -> None:
     with open_at(location).save("shop/pg/dump.sql", tags, datetime.now(UTC), stall_seconds=20) as stream:
         stream.write(b"x" * 3_000_000)  # more than the pipe holds, so all processes have started
-        told = [processes.told(pid) for pid in processes.members(processes.groups(location))]
+        told = [processes.argv_and_environment(pid) for pid in processes.members(processes.groups(location))]
     assert len(told) == 2  # restic and the shell
     assert not [text for text in told if b"correct horse battery" in text]
     knowing = [text for text in told if b"for the backend alone" in text]

@@ -195,9 +195,9 @@ def test_a_killed_helper_saves_nothing_and_is_an_error(
     with repository.save(PATH, tags, NOW, stall_seconds=60) as stream:
         stream.write(b"x" * 3_000_000)  # more than the pipe holds, so the helper has started
         groups = processes.groups(location)
-        (helper,) = {pid for pid in processes.members(groups) if b"/dev/fd/" in processes.told(pid)} - {
-            stream._process.pid
-        }  # type: ignore[attr-defined]
+        (helper,) = {
+            pid for pid in processes.members(groups) if b"/dev/fd/" in processes.argv_and_environment(pid)
+        } - {stream._process.pid}  # type: ignore[attr-defined]
         os.kill(helper, signal.SIGKILL)
         with pytest.raises(RunFailed, match="command failed: signal: killed"):
             stream.commit()

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from fault_sweep.rest_server import Backend
-from stores import EVERYTHING, needs, rest_server, s3_server
+from stores import ALL_PERMISSIONS, needs, rest_server, s3_server
 
 from hasteward.adapters.restic.pair import RCLONE, reading_from, require_separate_credentials
 from hasteward.adapters.restic.password import Password
@@ -84,7 +84,7 @@ def test_between_two_accounts_of_s3_each_of_which_sees_its_own_bucket(
 ) -> None:
     may = [f"{what}:bucket-of-second" for what in ("Read", "Write", "List", "Tagging")]
     with s3_server(
-        tmp_path, {"first": ("first-secret", EVERYTHING), "second": ("second-secret", may)}
+        tmp_path, {"first": ("first-secret", ALL_PERMISSIONS), "second": ("second-secret", may)}
     ) as url:
         source, target = (asked(f"s3:{url}/bucket-of-{name}/pg", S3[name]) for name in S3)
         run(InitRequest(source)).result()

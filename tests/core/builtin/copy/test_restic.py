@@ -178,7 +178,7 @@ def test_killed_between_manifest_and_data_it_leaves_nothing_unproven_and_the_nex
     assert accident.reached.wait(60)
 
     groups = processes.groups(remote.backend.url)
-    told = b"".join(map(processes.told, processes.members(groups)))
+    told = b"".join(map(processes.argv_and_environment, processes.members(groups)))
     assert str(location).encode() in told
     assert not {PASSWORD, OTHER} & set(told.decode().replace("\0", "=").split("="))
     for group in groups:

@@ -17,7 +17,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from rest_store import CUT, none, serving
+from rest_store import CUT, no_trouble, serving
 from stores import needs, rest_server
 
 from hasteward.adapters.restic.password import Password
@@ -238,7 +238,7 @@ def test_what_a_store_that_failed_half_way_still_has_the_next_run_removes(store:
         assert store.prune(LAST_ONE, place=server.location, stall=2).status is ExitCode.DEPENDENCY
         assert store.types() == ["backup"] * 2 + ["manifest"] * 3
 
-        server.trouble = none
+        server.trouble = no_trouble
         assert len(store.prune(LAST_ONE, place=server.location).result().removed) == 1
 
     assert store.types() == ["backup", "manifest"]

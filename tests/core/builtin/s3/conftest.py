@@ -17,7 +17,7 @@ import boto3
 import pytest
 from botocore import xform_name
 from botocore.config import Config
-from stores import EVERYTHING, s3_server
+from stores import ALL_PERMISSIONS, s3_server
 
 from hasteward.adapters.restic.program import ResticProgram, find_program
 
@@ -83,7 +83,7 @@ def locked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Locked]:
     commands = re.findall(
         r"^\$ ((?:hasteward get file|sed|aws) .*)$", PAGE.read_text(encoding="utf-8"), re.MULTILINE
     )
-    with s3_server(tmp_path_factory.mktemp("s3"), {_ROOT[0]: (_ROOT[1], EVERYTHING)}) as url:
+    with s3_server(tmp_path_factory.mktemp("s3"), {_ROOT[0]: (_ROOT[1], ALL_PERMISSIONS)}) as url:
         aws, keys = Aws(url, folder), {}
         for line in commands:
             if not line.startswith("aws"):

@@ -28,7 +28,7 @@ def struck(sweep_world: Callable[[], Any]) -> Callable[..., tuple[Any, Any]]:
     def run(verb: str, injection: table.Injection) -> tuple[Any, Any]:
         world = sweep_world()
         if verb != "backup":
-            world.restored_by_hand()
+            world.prepare_restore()
         world.arm(table.Point(verb, injection, frozenset()))
         done = world.run(verb)
         world.disarm()

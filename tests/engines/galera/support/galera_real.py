@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from local_servers import free_port, of_users
+from local_servers import free_port, user_databases
 
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
@@ -130,7 +130,7 @@ class Node:
         return done.stdout
 
     def schemas(self) -> list[str]:
-        return of_users(self.sql("SHOW DATABASES"))
+        return user_databases(self.sql("SHOW DATABASES"))
 
     def program(self, _pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         """Run a container's command locally, against this node's data directory and socket."""

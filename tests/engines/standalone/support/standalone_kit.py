@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, cast
 
 import pytest
-from local_servers import of_users
+from local_servers import user_databases
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
@@ -187,7 +187,7 @@ class MariaDB:
 
     def schemas(self) -> list[str]:
         """The schemas, without the system ones."""
-        return of_users(self.sql("SHOW DATABASES"))
+        return user_databases(self.sql("SHOW DATABASES"))
 
 
 def idle_after(text: str, client: str, socket: Path) -> subprocess.Popen[bytes]:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from job_machine import TOP, Machine
+from job_machine import COMMON_SETTINGS, Machine
 
 from hasteward.domain.reading import Known
 
@@ -64,7 +64,9 @@ def test_a_job_that_changes_its_method_is_due_again(machine: Machine) -> None:
 
 @pytest.mark.parametrize(("tables", "used"), [("", ""), (REPOSITORIES, "a")])
 def test_it_runs_once_with_no_repository_or_several(machine: Machine, tables: str, used: str) -> None:
-    machine.file.write_text(TOP.replace("backups_path", "#") + tables + "[clusters.box]\n" + ARCHIVE)
+    machine.file.write_text(
+        COMMON_SETTINGS.replace("backups_path", "#") + tables + "[clusters.box]\n" + ARCHIVE
+    )
 
     jobs = machine("run", "--output", "json").data["jobs"]
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from custom_objects import made
+from custom_objects import custom_object
 
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.lab import Lab
@@ -34,7 +34,7 @@ def lab() -> Iterator[Lab]:
         kubectl(lab, "create", "-n", "hasteward", *secret)
         for file in ("volume.yaml", "repository.yaml"):
             kubectl(lab, "apply", "-n", "hasteward", "-f", str(DEPLOY / "repository" / file))
-        policy = made("BackupPolicy", {"repositories": ["local-backups"]}, "default")
+        policy = custom_object("BackupPolicy", {"repositories": ["local-backups"]}, "default")
         kubectl(lab, "apply", "-f", "-", stdin=json.dumps(policy))
         kubectl(lab, "annotate", "cluster", "pg", "-n", "db", "clinic.hasteward.prplanit.com/policy=default")
         lab.psql("pg-1", "CREATE TABLE t AS SELECT 'saved' AS word FROM pg_sleep(1)", "app")

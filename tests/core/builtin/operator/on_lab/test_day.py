@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, TypeVar, cast
 
 import pytest
-from serving import Beside, Serving, Site, until, world_of
+from serving import RoutingApi, Serving, Site, until, world_of
 
 from hasteward.app.clusters import Search
 from hasteward.app.world import World
@@ -89,7 +89,7 @@ def patiently(act: Callable[[], T]) -> T:
 class Day:
     """All databases of a lab with the same policy. The day begins at midnight."""
 
-    def __init__(self, site: Site, databases: list[Database], api: Beside, **world: Any) -> None:
+    def __init__(self, site: Site, databases: list[Database], api: RoutingApi, **world: Any) -> None:
         self.site, self.databases, self.api = site, databases, api
         self.world = world_of(site, kubernetes=lambda _: cast("Kubernetes", api), **world)
         tomorrow = datetime.now(UTC) + timedelta(days=1)
@@ -169,7 +169,7 @@ def shop(folder: Path, *, all_engines: bool = False, **policy: Any) -> Iterator[
         site.put(POLICIES, "copied", POLICY | policy | COPIED)
         toy = ToyWorld()
         toy.kubernetes.clock = None
-        api = Beside(site.api, toy.kubernetes, BOX, BOXES.group)
+        api = RoutingApi(site.api, toy.kubernetes, BOX, BOXES.group)
         entries = [*installed_entry_points(), FakeEntryPoint("toy", toy.toy)]
         databases = [postgres(lab), directory(lab), box(toy)]
         if all_engines:

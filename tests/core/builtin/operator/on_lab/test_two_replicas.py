@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from replicas import Replicas
-from serving import NAMESPACE, SPACES, Site, until
+from serving import NAMESPACE, NAMESPACES, Site, until
 
 from hasteward.app.output.summary import Summary, parse
 from hasteward.builtin.operator.policies.rules import PREFIX
@@ -79,7 +79,7 @@ class Stage:
         }
 
     def until(self, holds: Callable[[], bool], seconds: float = TAKEOVER) -> None:
-        until(holds, seconds, lambda: (self.site.runs(), self.replicas.words()))
+        until(holds, seconds, lambda: (self.site.runs(), self.replicas.logs()))
 
     def is_since(self, since: datetime, moment: datetime) -> bool:
         """What was done while the clock was ahead is dated in the future, and does not count."""
@@ -103,7 +103,7 @@ class Stage:
         self.until(lambda: self.succeeded("backup", since))
         self.until(lambda: self.succeeded("copy", since))
         made = [one for one in self.site.snapshots("near") if self.is_since(since, one.time)]
-        assert len(made) == 1, (made, self.replicas.words())
+        assert len(made) == 1, (made, self.replicas.logs())
         cluster = self.api.get(CLUSTERS, self.lab.namespace, self.lab.cluster)["metadata"]["annotations"]
         assert not {"cnpg.io/fencedInstances", "cnpg.io/reconciliationLoop"} & cluster.keys()
         assert not has_journal(self.api, self.cluster)
@@ -118,7 +118,7 @@ class Stage:
             since = self.next(MINUTES[kind])
         begun = time.monotonic()
         while None not in self.tasks(kind).values():
-            assert time.monotonic() - begun < TAKEOVER, self.replicas.words()
+            assert time.monotonic() - begun < TAKEOVER, self.replicas.logs()
             time.sleep(0.1)
             if kind == "repair" and time.monotonic() - begun > 10:
                 # the cluster must be unhealthy for some time
@@ -156,7 +156,7 @@ def test_a_leader_that_is_stopped_finishes_its_backup_and_the_other_one_takes_ov
 
     status = stage.replicas.end_leader(signal.SIGTERM)
 
-    assert status == 0, stage.replicas.words()
+    assert status == 0, stage.replicas.logs()
     stage.goes_on(since)
     stage.goes_on()
 
@@ -270,7 +270,7 @@ def test_databases_of_a_kind_that_is_installed_later_and_a_namespace_that_is_del
     stage.api.create(
         DEFINITIONS, "", {"apiVersion": DEFINITIONS.version, "kind": "CustomResourceDefinition"} | fresh
     )
-    stage.api.create(SPACES, "", {"metadata": {"name": "wikis"}})
+    stage.api.create(NAMESPACES, "", {"metadata": {"name": "wikis"}})
     wiki(stage)
 
     def ours() -> list[Snapshot]:
@@ -279,7 +279,7 @@ def test_databases_of_a_kind_that_is_installed_later_and_a_namespace_that_is_del
     stage.until(lambda: len(ours()) == 1)
 
     stage.next(0)
-    stage.api.delete(SPACES, "", "wikis")
+    stage.api.delete(NAMESPACES, "", "wikis")
 
     stage.until(lambda: None not in stage.tasks("backup").values())
     stage.goes_on()

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
-from local_servers import of_users
+from local_servers import user_databases
 
 from tests.engines.standalone.support import standalone_kit
 
@@ -95,4 +95,4 @@ class MySQL:
 
     def schemas(self) -> list[str]:
         """The schemas, without the system ones."""
-        return of_users(self.sql("SHOW DATABASES"))
+        return user_databases(self.sql("SHOW DATABASES"))
