@@ -87,10 +87,6 @@ def test_clicks_cancel_a_scheduled_run_accept_a_gap_and_discard_kept_data(machin
 
         with held(machine, "run", "--due") as process:
             running(console)
-            # A run that is cancelled before it has begun its job leaves that job due.
-            marks = machine.folder / "state/hasteward/running"
-            while not any(mark.stat().st_size for mark in marks.glob("*")):
-                time.sleep(0.2)
             page.reload()
             page.get_by_role("link", name="Backup (job nightly)").click()
             page.get_by_role("button", name="Cancel the run").click()

@@ -164,6 +164,8 @@ class Execution:
         self.reuses_secrets = False
         #: locks that are released only after the run's last hook
         self.held_locks = ExitStack()
+        #: called if the run was interrupted, before observers hear of its end
+        self.on_interruption: Callable[[], None] = lambda: None
         self._secrets: dict[str, Secret] = {}
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
@@ -494,6 +496,8 @@ class Execution:
             status, data, error, report=lambda: self._report(finished), answer=lambda: self.envelope(finished)
         )
         with self.held_locks:
+            if status == ExitCode.INTERRUPTED:
+                self.on_interruption()
             self.recorder.close()
             self._report_outcome(finished)
         return finished

@@ -83,11 +83,7 @@ class JobsRequest:
                     runner.refuse(indexes, refused[name], remember=False)
                 elif indexes and not runner.interrupted:
                     runner.run_job(indexes)
-        data = runner.data(range(len(self.jobs)))
-        for job, done in zip(self.jobs, data.jobs, strict=True):
-            if job.key and (done.answer is None or done.answer.exit_code == ExitCode.INTERRUPTED):
-                JobHistory(job.key).record_cancellation(job.command, run)
-        return data
+        return runner.data(range(len(self.jobs)))
 
     @contextmanager
     def _locked(self, run: Execution) -> Iterator[Mapping[str, Refused]]:

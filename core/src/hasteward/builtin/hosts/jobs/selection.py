@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -181,6 +181,16 @@ def _record_failed_start(planned: Sequence[PlannedJob], error: HastewardError, r
             )
 
 
+def _record_cancellation(
+    planned: Sequence[PlannedJob], earlier_attempts: Mapping[str, JobAttempt | None], run: Execution
+) -> None:
+    """If a person has cancelled the run, record that for each job that has not ended in it."""
+    for entry in planned:
+        history = JobHistory(entry.key)
+        if history.last() == earlier_attempts[entry.key]:
+            history.record_cancellation(entry.job.command, run)
+
+
 def work_on(
     inputs: Inputs,
     file: Jobs,
@@ -199,13 +209,12 @@ def work_on(
     run.jobs = tuple(dict.fromkeys((entry.job.name, entry.job.command) for entry in planned))
     run.clusters = tuple(dict.fromkeys(name for entry in planned for name in file.full_names(entry)))
     FormerClusters(file.path, dry_run=run.dry_run).remember(run.clusters)
+    # The run can be cancelled as soon as it has begun, long before its first job starts.
+    earlier_attempts = {entry.key: JobHistory(entry.key).last() for entry in planned}
+    run.on_interruption = partial(_record_cancellation, planned, earlier_attempts, run)
     try:
         if planned:
             _begin(inputs)
-    except KeyboardInterrupt:
-        for entry in planned:
-            JobHistory(entry.key).record_cancellation(entry.job.command, run)
-        raise
     except HastewardError as error:
         if not isinstance(error, Refused) and alarm_of(settings):
             # No observer has reported this error, so the timer's alarm will. The jobs must stay due:
