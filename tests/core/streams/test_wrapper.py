@@ -112,6 +112,22 @@ def test_a_failing_producer_is_named_in_the_trailer_and_the_exit(
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
+def test_a_program_that_starts_just_after_the_signal_is_terminated_too(shell: list[str]) -> None:
+    """The alternative is KILL for the whole group, which leaves killed orphans to process 1."""
+    late = "trap 'exec sleep 600' TERM; echo on; while :; do sleep .1; done"
+    process = start(shell, download_argv(["sh", "-c", late], run="r", nonce=NONCE, mark=READ_MARK))
+    assert process.stdout is not None
+    assert process.stdin is not None
+    assert process.stdout.read(3) == b"on\n"
+
+    process.stdin.close()
+    status = process.wait()
+    close(process)
+
+    assert status == 143
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
 def test_a_producer_dies_when_stdin_closes(shell: list[str]) -> None:
     argv = download_argv(["sh", "-c", "echo on; while :; do sleep 1; done"], run="r", nonce=NONCE)
     process = start(shell, argv)

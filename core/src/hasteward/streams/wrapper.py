@@ -26,6 +26,9 @@ A killed process of ours must be reaped by its own parent. Otherwise it becomes 
 that is PostgreSQL, it takes the process for a crashed backend and ends every session. So each process is
 ended while its parent is alive and waits for it (`trap : TERM` in each), and the watcher of the input before
 the trailer. A wrapped script must do the same: a trap in it and in each subshell with children, or `exec`.
+
+One TERM is not enough: a process that starts later misses it, and so does a new subshell that has not yet
+reset its parent's trap. So the watcher repeats it every second, and a slow cleanup must ignore it.
 """
 
 from __future__ import annotations
@@ -187,8 +190,7 @@ def _download_script(*, fed: bool, short: bool, held: bool = False) -> str:
         + r"""(
   trap : TERM
   while read -r w; do :; done <&8
-  kill -TERM 0
-  sleep 5
+  for w in 1 2 3 4 5; do kill -TERM 0; sleep 1; done
   kill -KILL 0
 ) >/dev/null 2>&1 3>&- &
 l=$!

@@ -18,12 +18,10 @@ from hasteward_standalone.collect.connection import servers
 
 SHELLS = [shell for shell in ("dash", "bash") if shutil.which(shell)]
 #: Sends the signal that the wrapper would, and ends late. The swap's second psql is left out.
-#: It first lets the script start its whole pipeline: a part that is forked later would miss the signal.
 SLOW = """#!/bin/sh
 [ "$PGAPPNAME" != ender ] || exit
 exec >/dev/null
 trap '' TERM
-sleep .5
 kill -TERM 0
 sleep .2
 : >"$0.ended"

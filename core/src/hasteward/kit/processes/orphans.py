@@ -30,7 +30,7 @@ for f in $(exec grep -ls "$1[-:]" /proc/[0-9]*/cmdline); do
   g=$5
   # TERM first: children are then reaped by their parents, not by a database server that is process 1
   kill -TERM "-$g" 2>/dev/null && echo "$m"
-  # the wrapper leaves a sleep of five seconds to process 1, which must end by itself
+  # the wrapper takes up to five seconds, and leaves process 1 a sleep that must end by itself
   for w in 1 2 3 4 5 6 7; do kill -0 "-$g" 2>/dev/null && sleep 1; done
   kill -KILL "-$g" 2>/dev/null
   set -- "$1" "$2"

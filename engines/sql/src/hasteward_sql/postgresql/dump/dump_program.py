@@ -33,6 +33,7 @@ _WITHOUT_ROWS = 'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-
 #: Arguments: the psql command, the end of its script, the pg_dump command. Input: the password, then psql's.
 #: Descriptor 5 takes the snapshot's name back to pg_dump, or an empty line if psql has failed; 6 takes
 #: pg_dump's exit status. Every subshell has a trap, as `hasteward.streams.wrapper` demands.
+#: The empty line is also sent after a TERM: its reader may have missed the signal, and sees no end of file.
 _IN_SNAPSHOT = r"""T() { trap 'exit 143' TERM; }; T
 q=$1 e=$2; shift 2
 IFS= read -r p
@@ -40,7 +41,8 @@ exec 3>&1 4<&0
 r=$(T; : | {
  T; exec 6>&1 5>/dev/fd/0
  { T; read -r s && [ -n "$s" ] && printf '%s\n' "$p" | "$@" "--snapshot=$s"; echo $? >&6; } | {
-  T; c=$(T; { T; cat <&4; read -r l && echo "$l" >&3; printf %s "$e"; } | { T; eval "$q"; echo >&5; })
+  T; c=$(T; { T; cat <&4; read -r l && echo "$l" >&3; printf %s "$e"; } |
+   { trap : TERM; eval "$q"; echo >&5; })
   case $c in (*true) cat && printf '\0%s' "$c" ;; (*) false ;; esac
  } >&3
 }) && exit "${r:-1}"

@@ -88,7 +88,7 @@ if ! "$python" -I -c 'import sqlite3' 2>/dev/null; then
     [ "$($as id -u 2>/dev/null)" = "$user" ] && break
   done
 fi
-trap 'rm -rf -- "$d"' EXIT
+trap 'trap "" TERM; rm -rf -- "$d"' EXIT
 trap 'exit 1' TERM
 fresh() { cd / && rm -rf -- "$d"; d=$(mktemp -d "$t/hasteward-sqlite.$$.XXXXXX") && cd -- "$d" || exit; }
 reaches() {

@@ -22,6 +22,7 @@ from hasteward_standalone.collect.mongo.journal import lock_in
 
 #: Arguments: the document, two beats and the release, as formats of printf; the commands for the document and
 #: for the others, in quotes; the options.
+#: A new child of a shell that traps TERM can lose that signal, so the heartbeat is started without the trap.
 _HOLD = r"""trap '' PIPE
 trap : TERM HUP INT
 claim=$1 tick=$2 tock=$3 release=$4 first=$5 later=$6 f=$(cat <&7); shift 6
@@ -33,12 +34,14 @@ put() {
 }
 said=$(put "$claim" "$first" "$@") ||
   { printf 'mongorestore exited with 1: %s\n' "$said" >&2; exit 1; }
+trap - TERM
 {
   trap 'kill "$!"; wait; exit' TERM
   while kill -0 $$; do
     for beat in "$tock" "$tick"; do sleep 2 & wait "$!"; put "$beat" "$later" "$@"; done
   done
 } >/dev/null 2>&1 </dev/null &
+trap : TERM
 while read -r _; do echo held; done
 kill "$!"
 wait
