@@ -87,8 +87,13 @@ def test_false_success_of_an_upload_leaves_its_process_waiting(faults: Lab) -> N
     script = "cat > /controller/tmp/half; echo done >> /controller/tmp/half"
     _, status, code = run(faults, ["sh", "-c", script], stdin=b"x" * 100_000)
     assert (status["status"], code) == ("Success", 1000)
-    time.sleep(0.3)
-    assert faults.exec("pg-1", ["wc", "-c", "/controller/tmp/half"]).stdout.split()[0] == b"50000"
+
+    def has_half() -> bool:
+        return faults.exec("pg-1", ["wc", "-c", "/controller/tmp/half"]).stdout.startswith(b"50000 ")
+
+    faults.wait(has_half)
+    time.sleep(0.3)  # more data or an end of file would arrive meanwhile
+    assert has_half()
     faults.exec("pg-1", ["sh", "-c", "pkill -f '^cat$'; rm /controller/tmp/half"])
 
 

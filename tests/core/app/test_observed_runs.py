@@ -6,7 +6,6 @@ import json
 import os
 import signal
 import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -138,17 +137,16 @@ def test_a_signal_at_the_end_only_stops_waiting_for_observers(
 
     def stopped() -> None:
         os.kill(os.getpid(), signal.SIGTERM)
-        release.wait(30)
+        release.wait()
 
     ear.after = stopped
-    began = time.monotonic()
 
     done = cli("backup", *there, "--output", "json")
     release.set()
 
     assert (done.code, done.envelope["success"]) == (0, True)
     assert [one["code"] for one in done.envelope["warnings"]] == ["toy.worn", "observer.silent"]
-    assert time.monotonic() - began < 9
+    assert "stopped while observers were being notified" in str(done.envelope["warnings"][-1])
 
 
 @pytest.mark.parametrize("verb", [("get", "backups"), ("engines",), ("version",), ("config", "show")])

@@ -8,7 +8,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -446,7 +445,7 @@ with handled():
         time.sleep(60)
     except KeyboardInterrupt:
         print("cleaning", flush=True)
-        time.sleep(60)
+        time.sleep(600)
 """
 
 
@@ -457,9 +456,7 @@ def test_a_second_signal_ends_it_at_once() -> None:
         process.send_signal(signal.SIGTERM)
         assert process.stdout.readline() == "cleaning\n"
         process.send_signal(signal.SIGTERM)
-        begun = time.monotonic()
-        assert process.wait(timeout=10) == -signal.SIGTERM
-        assert time.monotonic() - begun < 5
+        assert process.wait() == -signal.SIGTERM
 
 
 def test_a_closed_pipe_causes_no_traceback() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import os
@@ -50,7 +51,7 @@ def finish(process: subprocess.Popen[bytes]) -> tuple[bytes, bytes]:
     assert process.stderr is not None
     assert process.stdin is not None
     out = process.stdout.read()
-    process.wait(10)
+    process.wait(60)
     process.stdin.close()
     err = process.stderr.read()
     process.stdout.close()
@@ -74,6 +75,15 @@ def members_of(session: int) -> list[str]:
         if fields[3] == str(session) and fields[0] != "Z":
             found.append(stat.parent.name)
     return found
+
+
+def is_held(process: subprocess.Popen[bytes]) -> bool:
+    """Whether a short download has begun its trailer, and waits for the end of its input."""
+    for member in members_of(process.pid):
+        with contextlib.suppress(OSError):
+            if Path(f"/proc/{member}/comm").read_bytes() == b"cat\n":
+                return True
+    return False
 
 
 def test_there_is_a_shell_to_test() -> None:
@@ -136,9 +146,9 @@ def test_a_producer_dies_when_stdin_closes(shell: list[str]) -> None:
     assert process.stdin is not None
     process.stdin.close()
 
-    assert process.wait(5) == 143, "its producer was asked to end, and the shell has buried it"
-    # Allow for the five-second timer that would kill a producer that ignores the signal.
-    deadline = time.monotonic() + 9
+    assert process.wait(60) == 143, "its producer was asked to end, and the shell has buried it"
+    # The watcher's last sleep ends by itself.
+    deadline = time.monotonic() + 60
     while members_of(process.pid) and time.monotonic() < deadline:
         time.sleep(0.02)
     assert members_of(process.pid) == []
@@ -161,7 +171,7 @@ def test_a_held_download_stays_till_its_reader_has_all_of_it(shell: list[str], s
 
     process.stdin.close()
 
-    assert process.wait(10) == 3
+    assert process.wait(60) == 3
     assert members_of(process.pid) == []
     assert (process.stdout.read(), process.stderr and process.stderr.read()) == (b"", b"")
     close(process)
@@ -171,7 +181,7 @@ def test_an_answer_is_not_held_for_ever_where_the_server_has_died() -> None:
     """Nothing closes its stdin then, and no later run looks for it."""
     argv = download_argv(["echo", "all"], run="r", nonce=NONCE, mark=READ_MARK, short=True, held=True)
     process = start(SHELLS[0], argv)
-    assert process.wait(10) == 0
+    assert process.wait(60) == 0
     assert members_of(process.pid) == []
     close(process)
 
@@ -184,14 +194,15 @@ def test_a_held_download_ends_without_a_reader(shell: list[str], how: str) -> No
     process = start(shell, argv)
     assert process.stdin is not None
     assert process.stdout is not None
-    time.sleep(1)
-    assert process.poll() is None
+    while not is_held(process):
+        assert process.poll() is None
+        time.sleep(0.02)
     if how == "closed":
         process.stdin.close()
     else:
         os.killpg(process.pid, signal.SIGTERM)
 
-    assert process.wait(10) == (0 if how == "closed" else 143)
+    assert process.wait(60) == (0 if how == "closed" else 143)
     assert members_of(process.pid) == []
     close(process)
 
@@ -241,7 +252,7 @@ def test_an_upload_of_known_length_stays_till_its_answer_was_read(
     assert select.select([process.stdout], [], [], 0.15)[0] == [], "it has not ended"
 
     process.stdin.close()
-    assert process.wait(10) == 0
+    assert process.wait(60) == 0
     assert members_of(process.pid) == []
     close(process)
 

@@ -213,7 +213,8 @@ def test_a_kubelet_that_dies_leaves_the_process_waiting_on_its_input(faults: Lab
 
     faults.add_fault("orphan", command="sleep 33", stream="stdin", after=1000)
     assert asyncio.run(talk()) == 1006
-    time.sleep(0.5)
+    eventually(lambda: "cat" in faults.processes("pg-1"))
+    time.sleep(0.5)  # an end of file would arrive meanwhile
     lines = faults.processes("pg-1")
     # The process is still blocked on stdin: it has neither exited nor seen EOF.
     assert any(line == "cat" for line in lines)

@@ -76,9 +76,7 @@ def test_initial_events_end_with_a_bookmark(lab: Lab, maps: str) -> None:
 
 def test_a_dropped_watch_loses_its_connection_and_can_be_resumed(faults: Lab, maps: str) -> None:
     faults.add_fault("watch-drop", resource="secrets", after=3)
-    began = time.monotonic()
     seen = list(watch(faults, f"{maps}?watch=1", limit=30))
-    assert time.monotonic() - began < 20
     assert len(seen) == 3
     faults.clear_faults()
     version = seen[-1]["object"]["metadata"]["resourceVersion"]

@@ -6,12 +6,12 @@ Sources: internal/controller/backup_controller.go, api/v1/backup_types.go.
 from __future__ import annotations
 
 import re
-import time
 from typing import Any
 
 import pytest
 
 from hasteward_lab.lab import Lab
+from hasteward_lab.postgres.instance.settings import LOCAL_PORT
 
 pytestmark = [pytest.mark.servers, pytest.mark.sweep(1)]
 
@@ -104,10 +104,15 @@ def test_a_backup_that_met_a_failing_archive_blocks_the_next_until_it_is_deleted
     with Lab.up(members=1, volume_size="192Mi", time_scale=0.03, spec=spec) as lab:
         site = site_of(lab)
 
+        def manager_sees_annotation() -> bool:
+            request = r"GET /cache/cluster HTTP/1.0\r\n\r\n"
+            script = f"exec 3<>/dev/tcp/127.0.0.1/{LOCAL_PORT}; printf '{request}' >&3; cat <&3"
+            return b'"lab.hasteward/archive"' in lab.exec("pg-1", ["bash", "-c", script]).stdout
+
         def archive(state: str | None, condition: str) -> None:
             change = {"metadata": {"annotations": {"lab.hasteward/archive": state}}}
             lab.client.call("PATCH", lab.cluster_path, change)
-            time.sleep(1.0)  # let the instance manager see the annotation
+            site.until(lambda: manager_sees_annotation() == bool(state))
             site.churn(1)
             site.until(lambda: site.condition("ContinuousArchiving") == condition, 90)
 

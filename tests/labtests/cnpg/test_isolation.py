@@ -24,7 +24,8 @@ GONE, THERE = "127.77.0.1", "127.77.0.2"
 
 @pytest.fixture(scope="module", autouse=True)
 def peer() -> Iterator[None]:
-    with socket.create_server((THERE, STATUS_PORT)):
+    # The port is fixed, so parallel workers share it.
+    with socket.create_server((THERE, STATUS_PORT), reuse_port=True):
         yield
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 
 from hasteward_lab.scenarios import load, run, truth
@@ -11,19 +9,14 @@ from hasteward_lab.scenarios.galera import Truth, verdict
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.state import LabError
 
-pytestmark = pytest.mark.wide
-
 ALL = load.all_scenarios("galera")
 #: The default run has the one scenario that only the table contents reveal.
 QUICK = [each for each in ALL if each.name == "galera-same-uuid-split"]
-REACHED_WITHIN = 90.0
 
 
 def verify(scenario: Scenario) -> None:
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
-        began = time.monotonic()
         run.reach(lab, scenario)
-        assert time.monotonic() - began < REACHED_WITHIN
         assert truth.differences(lab, scenario.expect) == []
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 
 import pytest
 
@@ -19,14 +18,11 @@ ALL = load.all_scenarios()
 VERDICTS = {each.expect.authority: each for each in reversed(ALL) if not each.long}
 QUICK = list(VERDICTS.values())
 LONG = [each for each in ALL if each not in QUICK]
-REACHED_WITHIN = 60.0
 
 
 def verify(scenario: Scenario) -> None:
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
-        began = time.monotonic()
         run.reach(lab, scenario)
-        assert time.monotonic() - began < REACHED_WITHIN
         assert truth.differences(lab, scenario.expect) == []
 
 

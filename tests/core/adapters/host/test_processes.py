@@ -242,7 +242,7 @@ def test_only_streams_with_this_lock_directory_count_as_orphans(context: EngineC
     orphan = start_stream(stream_mark(HERE, context.host), run="dead")
     try:
         assert end_orphans(context, HERE) == ["dead"]
-        assert orphan.wait(10) == -signal.SIGTERM
+        assert orphan.wait(60) == -signal.SIGTERM
         assert [process.poll() for process in theirs] == [None] * 4
     finally:
         for process in (*theirs, orphan):

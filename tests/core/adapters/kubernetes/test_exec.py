@@ -34,7 +34,7 @@ DONE = ExitStatus(success=True, exit_code=0, message="")
 Connect = Callable[..., Any]
 
 
-def run(api: Any, *argv: str, stall: float = STALL) -> Any:
+def run(api: Any, *argv: str, stall: float = 60) -> Any:
     return api.exec(POD, argv or ["true"], stdin=True, stall_seconds=stall)
 
 
@@ -198,7 +198,7 @@ def test_a_lost_connection_is_broken_and_not_the_end(
         peer.upgrade()
         peer.out(bytes(sent))
         if accident == "reset":
-            may_go.wait(5)
+            may_go.wait(60)
             peer.reset()
 
     with run(api(play, tls=tls), stall=5) as stream:
@@ -253,37 +253,44 @@ def test_a_server_that_sends_no_data_has_stalled(api: Connect, pings: bool) -> N
         peer.linger()
 
     began = time.monotonic()
-    with run(api(play)) as stream, pytest.raises(StreamStalled, match=r"no data was transferred for 0\.3 s"):
+    with (
+        run(api(play), stall=STALL) as stream,
+        pytest.raises(StreamStalled, match=r"no data was transferred for 0\.3 s"),
+    ):
         drain(stream)
-    assert STALL <= time.monotonic() - began < 5
+    assert time.monotonic() - began >= STALL
 
 
 def test_output_that_trickles_has_not_stalled(api: Connect) -> None:
     def play(peer: Peer) -> None:
         peer.upgrade()
-        for _ in range(6):
+        for _ in range(25):
             time.sleep(0.1)
             peer.out(b".")
         time.sleep(0.15)
         peer.status()
         peer.close()
 
-    with run(api(play)) as stream:
-        assert drain(stream) == (b"......", b"", [DONE])
+    with run(api(play), stall=2) as stream:
+        assert drain(stream) == (b"." * 25, b"", [DONE])
 
 
 def test_time_spent_by_the_caller_does_not_count_as_a_stall(api: Connect) -> None:
+    caller_is_back = threading.Event()
+
     def play(peer: Peer) -> None:
         peer.upgrade()
         peer.out(b"a")
-        time.sleep(0.6)
+        caller_is_back.wait()
+        time.sleep(0.1)  # the caller finds no data at first
         peer.out(b"b")
         peer.status()
         peer.close()
 
-    with run(api(play)) as stream:
+    with run(api(play), stall=2) as stream:
         stream.receive()
-        time.sleep(0.5)
+        time.sleep(2.1)
+        caller_is_back.set()
         assert drain(stream) == (b"b", b"", [DONE])
 
 

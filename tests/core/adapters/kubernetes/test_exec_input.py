@@ -27,7 +27,7 @@ DONE = ExitStatus(success=True, exit_code=0, message="")
 Connect = Callable[..., Any]
 
 
-def run(api: Any, *argv: str, stall: float = STALL) -> Any:
+def run(api: Any, *argv: str, stall: float = 60) -> Any:
     return api.exec(POD, argv or ["true"], stdin=True, stall_seconds=stall)
 
 
@@ -101,7 +101,7 @@ def test_a_reader_that_stops_is_a_stall(api: Connect) -> None:
         peer.upgrade()
         stalled.wait(30)
 
-    with run(api(play)) as stream, pytest.raises(StreamStalled):
+    with run(api(play), stall=STALL) as stream, pytest.raises(StreamStalled):
         send_until_told(stream)
     stalled.set()
 
@@ -192,7 +192,7 @@ def test_closing_never_hangs_and_sends_a_close_frame_if_it_can(api: Connect) -> 
 
     with run(api(play), stall=60) as stream:
         stream.receive()
-    assert left.wait(5)
+    assert left.wait(60)
     assert heard == [(8, b"\x03\xe8")]
 
     closed = threading.Event()
@@ -203,7 +203,7 @@ def test_closing_never_hangs_and_sends_a_close_frame_if_it_can(api: Connect) -> 
         if not closed.wait(30):
             peer_gave_up.set()
 
-    with run(api(deaf)) as stream, pytest.raises(StreamStalled):
+    with run(api(deaf), stall=STALL) as stream, pytest.raises(StreamStalled):
         send_until_told(stream)
     closed.set()
     assert not peer_gave_up.is_set()
@@ -221,4 +221,4 @@ def test_an_error_of_the_caller_passes_through_and_closes_the_connection(api: Co
 
     with pytest.raises(ZeroDivisionError), run(api(play)):
         raise ZeroDivisionError
-    assert ended.wait(5)
+    assert ended.wait(60)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import socket
 import threading
-import time
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -83,14 +82,19 @@ def slept() -> list[float]:
 
 
 @pytest.fixture
-def client(server: Api, slept: list[float]) -> Iterator[KubernetesApi]:
+def read_seconds() -> float:
+    return 60
+
+
+@pytest.fixture
+def client(server: Api, slept: list[float], read_seconds: float) -> Iterator[KubernetesApi]:
     from kubernetes.client import Configuration
 
     configuration = Configuration()
     configuration.host = f"http://127.0.0.1:{server.server_port}"
     configuration.proxy = None
     configuration.api_key["BearerToken"] = "Bearer tok"
-    client = KubernetesApi(configuration, connect_seconds=2, read_seconds=0.3, sleep=slept.append)
+    client = KubernetesApi(configuration, connect_seconds=2, read_seconds=read_seconds, sleep=slept.append)
     yield client
     client.close()
 
@@ -287,8 +291,9 @@ def test_writes_are_sent_once(
     assert slept == []
 
 
+@pytest.mark.parametrize("read_seconds", [0.3])
 def test_a_server_that_does_not_answer_leaves_a_write_in_doubt(server: Api, client: KubernetesApi) -> None:
-    server.answers = [lambda _: time.sleep(0.6)]
+    server.answers = [lambda handler: handler.rfile.read()]  # until the client disconnects
     with pytest.raises(
         ApiUnavailable, match="did not answer in time; it is not known whether it was carried out"
     ):
@@ -383,7 +388,7 @@ def test_an_event_arrives_while_the_watch_goes_on(server: Api, client: Kubernete
         handler.send_header("Transfer-Encoding", "chunked")
         handler.end_headers()
         handler.wfile.write(b"12\r\n" + b'{"type": "ADDED"}\n' + b"\r\n")
-        assert seen.wait(5)
+        assert seen.wait(60)
         handler.wfile.write(b"0\r\n\r\n")
 
     server.answers = [slow]

@@ -97,7 +97,7 @@ def test_pending_writes_are_flushed_while_the_answer_is_read(certificates: Path)
     got = hashlib.sha256()
 
     def serve(sock: ssl.SSLSocket) -> None:
-        assert spoken.wait(10)
+        assert spoken.wait(60)
         sock.sendall(b"now")
         left = size
         while left:

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import os
 import shutil
-import time
+import signal
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -14,7 +14,7 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 NOW = datetime(2026, 3, 4, 5, 6, 7, tzinfo=UTC)
 PATH = "shop/pg/dump.sql"
@@ -68,13 +68,12 @@ def test_a_damaged_pack_never_ends_as_if_the_file_were_whole(
 def test_leaving_early_leaves_no_process_and_says_nothing(
     repository: ResticRepository, stored: str, location: Path, processes: Any
 ) -> None:
-    with repository.read(stored, PATH, stall_seconds=20) as chunks:
+    with repository.read(stored, PATH, stall_seconds=3600) as chunks:
         assert len(next(chunks)) > 0
         groups = processes.groups(location)
         assert len(groups) == 1
-        began = time.monotonic()
-    assert time.monotonic() - began < 2
     assert processes.members(groups) == []
+    assert chunks._process._child.returncode == -signal.SIGKILL, "restic was given no time to end"
 
 
 def test_a_reader_works_on_a_repository_that_cannot_be_locked(

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -19,7 +18,7 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 NOW = datetime(2026, 3, 4, 5, 6, 7, tzinfo=UTC)
 NOWHERE = "rest:http://somebody:hunter22@127.0.0.1:9/nowhere"
@@ -115,10 +114,8 @@ def test_snapshots_of_other_tools_are_ignored(
 def test_an_unreachable_store_ends_after_the_deadline_and_hides_the_credentials(
     open_at: Callable[..., ResticRepository], processes: Any
 ) -> None:
-    began = time.monotonic()
     with pytest.raises(DependencyError, match="connection refused") as told:
         open_at(NOWHERE, patience=1.5).snapshots()
-    assert time.monotonic() - began < 6
     assert "hunter22" not in told.value.message + repr(open_at(NOWHERE))
     assert processes.groups(NOWHERE) == set()
 

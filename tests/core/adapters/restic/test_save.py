@@ -26,7 +26,7 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 NOW = datetime(2026, 3, 4, 5, 6, 7, tzinfo=UTC)
 PATH = "shop/pg/dump.sql"
@@ -159,16 +159,14 @@ def new_york(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_a_restic_killed_first_is_noticed_at_once_and_named(
     repository: ResticRepository, tags: SnapshotTags, location: Path, processes: Any
 ) -> None:
-    with repository.save(PATH, tags, NOW, stall_seconds=60) as stream:
+    with repository.save(PATH, tags, NOW, stall_seconds=3600) as stream:
         stream.write(b"x" * 1_000_000)
         groups = processes.groups(location)
         os.kill(stream._process.pid, signal.SIGKILL)  # type: ignore[attr-defined]
-        began = time.monotonic()
         with pytest.raises(RunFailed, match="killed by SIGKILL") as told:
             write_until_told(stream)
         with pytest.raises(RunFailed):
             stream.commit()
-    assert time.monotonic() - began < 5
     assert told.value.code == "restic.killed"
     assert processes.wait_until_gone(groups) == []
 

@@ -19,7 +19,7 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 PASSWORD = "correct horse battery"
 PAGE = Path(__file__).parents[4] / "docs" / "operate" / "repositories.md"
 SECRETS = "/api/v1/namespaces/db/secrets"
@@ -151,7 +151,8 @@ def test_killed_at_any_step_the_secret_opens_the_repository_and_the_next_run_end
     killed.communicate()
     backend.calm()
     cluster.lab.clear_faults()
-    time.sleep(2)
+    # A request has no status code until the server has executed it.
+    cluster.lab.wait(lambda: all(row["code"] for row in cluster.lab.audit() if row["resource"] == "secrets"))
 
     open_at(location, password=cluster.passwords()["password"]).open()
     for _ in range(2):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import signal
 import threading
-import time
 from typing import Any
 
 import pytest
@@ -205,16 +204,19 @@ def test_several_are_triaged_at_a_time_and_no_more_than_that(cli: Any) -> None:
 def test_an_interrupt_does_not_wait_for_a_server_that_does_not_answer(cli: Any) -> None:
     cli.toy.clusters = clusters("db/box")
     silent = threading.Event()
-    cli.toy.trouble = lambda: silent.wait(30)
     us = threading.main_thread().ident
     assert us is not None
-    threading.Timer(0.5, signal.pthread_kill, (us, signal.SIGINT)).start()
-    begun = time.monotonic()
+
+    def interrupt_and_hang() -> None:
+        signal.pthread_kill(us, signal.SIGINT)
+        silent.wait()
+
+    cli.toy.trouble = interrupt_and_hang
 
     done = cli("get", "status")
     silent.set()
 
-    assert (done.code, time.monotonic() - begun < 10) == (130, True)
+    assert done.code == 130
 
 
 @pytest.mark.parametrize(

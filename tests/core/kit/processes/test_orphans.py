@@ -88,7 +88,7 @@ def test_streams_of_other_runs_are_ended_and_those_of_other_containers_are_not(
 ) -> None:
     assert end_orphans(context_of(FakeKubernetes(), host), HERE) == ["dead"]
 
-    assert streams["dead"].wait(5) == -15, "asked first, killed only if that does not help"
+    assert streams["dead"].wait(60) == -15, "asked first, killed only if that does not help"
     time.sleep(0.05)
     assert [streams[name].poll() for name in ("ours", "elsewhere")] == [None, None]
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -98,7 +98,7 @@ def watch(warned: list[tuple[str, str]]) -> Callable[..., Observers]:
 def ended(recorder: Recorder) -> None:
     """Wait for the end of the observer's thread."""
     for thread in recorder.alive:
-        thread.join(10)
+        thread.join(60)
         assert not thread.is_alive()
 
 
@@ -185,15 +185,13 @@ def test_an_observer_that_hangs_is_not_waited_for(
     hook: str, watch: Watch, warned: list[tuple[str, str]], release: threading.Event
 ) -> None:
     def hang() -> None:
-        release.wait(60)
+        release.wait()
 
     hung = Recorder(**{hook: hang})
     well = Recorder()
-    began = time.monotonic()
 
     whole_run(watch(hung, well, seconds=0.3))
 
-    assert time.monotonic() - began < 5
     waited_in = "before_run" if hook == "before_run" else "run_finished"
     text = f"recorder-0: {waited_in} did not finish within 0.3 s; continuing without it"
     assert warned == [("observer.silent", text)]
@@ -204,7 +202,7 @@ def test_a_late_veto_is_ignored(
     watch: Watch, warned: list[tuple[str, str]], release: threading.Event
 ) -> None:
     def late() -> None:
-        release.wait(60)
+        release.wait()
         raise Refused("no")
 
     observers = watch(Recorder(before_run=late), seconds=0.2)
@@ -219,7 +217,7 @@ def test_an_observer_that_fails_after_its_timeout_gives_no_second_warning(
     watch: Watch, warned: list[tuple[str, str]], release: threading.Event
 ) -> None:
     def late() -> None:
-        release.wait(60)
+        release.wait()
         raise ZeroDivisionError
 
     recorder = Recorder(run_finished=late)
@@ -234,7 +232,7 @@ def test_an_observer_that_fails_after_its_timeout_gives_no_second_warning(
 
 def test_an_observer_that_timed_out_gets_no_more_calls(watch: Watch, release: threading.Event) -> None:
     def hang() -> None:
-        release.wait(60)
+        release.wait()
 
     recorder = Recorder(before_run=hang)
     observers = watch(recorder, seconds=0.2)
@@ -253,27 +251,33 @@ def test_the_threads_end_with_the_run(watch: Watch) -> None:
     ended(recorder)
 
 
-def test_hung_observers_are_waited_for_concurrently(watch: Watch, release: threading.Event) -> None:
+def test_hung_observers_are_waited_for_concurrently(
+    watch: Watch, warned: list[tuple[str, str]], release: threading.Event, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def hang() -> None:
-        release.wait(60)
+        release.wait()
 
-    observers = watch(*(Recorder(run_finished=hang) for _ in range(6)), seconds=0.5)
+    observers = watch(*(Recorder(run_finished=hang) for _ in range(6)), seconds=60)
     observers.before_run()
-    began = time.monotonic()
+    # The time limit passes once, and then the clock stands still.
+    readings = iter([0])
+    clock = SimpleNamespace(monotonic=lambda: next(readings, 60))
+    monkeypatch.setattr("hasteward.pipelines.common.observers.time", clock)
     observers.finished(DONE)
+    assert [code for code, _ in warned] == ["observer.silent"] * 6
 
-    assert time.monotonic() - began < 2.5
 
+def test_the_run_does_not_wait_for_notifications(watch: Watch, release: threading.Event) -> None:
+    def hang() -> None:
+        release.wait()
 
-def test_the_run_does_not_wait_for_notifications(watch: Watch) -> None:
-    slow = Recorder(phase=lambda: time.sleep(0.2))
-    observers = watch(slow)
+    slow = Recorder(phase=hang)
+    observers = watch(slow, seconds=3600)
     observers.before_run()
-    began = time.monotonic()
     for _ in range(3):
         observers.phase(PHASE)
+    release.set()
 
-    assert time.monotonic() - began < 0.2
     observers.finished(DONE)
     assert [heard for heard, *_ in slow.heard].count("phase") == 3
 

@@ -33,7 +33,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     restore,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 OURS = "SELECT datname FROM pg_database WHERE datname LIKE 'hasteward%' ORDER BY 1"
 
@@ -314,7 +314,7 @@ def test_clients_that_reconnect_at_once_do_not_stop_the_swap(
     for thread in guests:
         thread.start()
     try:
-        time.sleep(0.3)
+        small.wait_for("SELECT count(*) = 6 FROM pg_stat_activity WHERE application_name = 'guest'")
         outcome = restore(single, source)
     finally:
         stop.set()

@@ -297,7 +297,14 @@ class Lab:
     def restart_api(self, seconds: float = 1.0) -> None:
         """Restart the API server: all connections drop, and it is unavailable for `seconds`."""
         self.client.lab("POST", "restart", {"seconds": seconds})
-        time.sleep(0.1)
+
+    def api_answers(self) -> bool:
+        """Return whether the API server is available."""
+        try:
+            self.client.call("GET", "/version")
+        except LabError:
+            return False
+        return True
 
     def _control_pod(self, action: str, pod: str, **more: Any) -> Any:
         """Call the lab's control endpoint `action` for a pod and return its response."""

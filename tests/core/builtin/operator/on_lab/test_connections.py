@@ -22,7 +22,7 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, Resource
 from hasteward.testing.toy.engine import BOXES
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: how much faster than real time the operator's clock runs
 SPEED = 20
@@ -111,6 +111,10 @@ class Site:
             assert time.monotonic() < deadline, (self.names(), self.client.problems)
             time.sleep(0.02)
 
+    def wait_for_fault(self) -> None:
+        """Wait until a new watch has met the injected fault."""
+        self.lab.wait(lambda: self.lab.faults()[0]["met"] > 0)
+
     def wait_until_reported(self, *names: str) -> None:
         """A change is reported a moment after it can be read."""
         deadline = time.monotonic() + 15
@@ -137,7 +141,7 @@ def test_a_watch_that_hangs_is_replaced(site: Site) -> None:
     site.put("a")
     assert site.names() == ["a"]
     site.lab.add_fault("watch-blackhole", resource="configmaps", nth=1)
-    time.sleep(2.2)
+    site.wait_for_fault()
 
     site.put("b")
 
@@ -145,12 +149,14 @@ def test_a_watch_that_hangs_is_replaced(site: Site) -> None:
 
 
 def test_changes_are_found_after_the_api_server_has_restarted(site: Site) -> None:
+    site.lab.clear_audit()
     site.put("a")
     assert site.names() == ["a"]
-    time.sleep(0.2)
+    site.lab.wait(lambda: any(row["verb"] == "watch" for row in site.lab.audit()))
     site.lab.restart_api(0.5)
-    assert site.names() == ["a"], "the last objects are returned"
-    time.sleep(0.6)
+    while not site.lab.api_answers():
+        assert site.names() == ["a"], "the last objects are returned"
+        time.sleep(0.05)
 
     site.put("b")
 
@@ -162,7 +168,7 @@ def test_after_an_expired_version_the_objects_are_listed_again(site: Site) -> No
     site.put("a")
     assert site.names() == ["a"]
     site.lab.add_fault("watch-drop", resource="configmaps")
-    time.sleep(0.2)
+    site.wait_for_fault()
     site.api.delete(CONFIG_MAPS, "db", "a")
     site.put("b")
     site.lab.compact()
@@ -249,18 +255,25 @@ def test_replicas_have_one_leader_after_failures_and_restarts(lab: Lab) -> None:
             led.extend(name for name in leading if led[-1:] != [name])
             time.sleep(0.002)
 
+    def next_leader(former: LeaderElection | None = None) -> LeaderElection:
+        while not led or (former and led[-1] == former.identity):
+            watch(0.05)
+        return next(one for one in replicas if one.identity == led[-1])
+
     watch(0.5)
-    (first,) = (one for one in replicas if one.leading())
+    first = next_leader()
     assert first._stop_renewing is not None
     first._stop_renewing()
     watch(3)
-    (second,) = (one for one in replicas if one.leading())
-    assert second is not first
+    next_leader(first)
     lab.restart_api(0.5)
     watch(3)
-    (third,) = (one for one in replicas if one.leading())
+    lab.wait(lambda: any(one.leading() for one in replicas))
+    watch(0.05)
+    third = next_leader()
     third.stop()
     watch(1)
+    next_leader(third)
     assert len(led) >= 3
     assert led[-1] != third.identity
     for one in replicas:

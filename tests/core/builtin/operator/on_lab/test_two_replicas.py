@@ -24,7 +24,7 @@ from hasteward.kit.repair.journal import has_journal
 from hasteward.ports.kubernetes import EVENTS, PODS, SECRETS, Resource
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(2), pytest.mark.timeout(900)]
 CLUSTERS = Resource("postgresql.cnpg.io", "v1", "clusters")
 DEFINITIONS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 DATABASES = Resource("clinic.hasteward.prplanit.com", "v1alpha1", "standalonedatabases")
@@ -210,11 +210,11 @@ def test_a_leader_that_is_killed_during_a_triage(stage: Stage) -> None:
 @pytest.mark.long
 def test_backups_go_on_after_failures_of_the_api_server(stage: Stage) -> None:
     stage.lab.restart_api(2)
-    time.sleep(3)  # this test needs the API server too
+    stage.lab.wait(stage.lab.api_answers)  # this test needs the API server too
     stage.goes_on()
     stage.lab.add_fault("watch-drop")
     stage.lab.compact()
-    time.sleep(1)
+    stage.lab.wait(lambda: stage.lab.faults()[0]["met"] > 0, TAKEOVER)
     stage.lab.clear_faults()
     stage.goes_on()
     # longer than the Lease of the leader

@@ -24,7 +24,6 @@ def endpoint(context: ApiContext, runner: web.AppRunner) -> Callable[[Json], Awa
 
     async def simulate_outage(seconds: float) -> None:
         await asyncio.sleep(_DELAY)
-        context.away = True
         connections = runner.server.connections if runner.server else []
         for connection in connections:
             if connection.transport:
@@ -33,6 +32,7 @@ def endpoint(context: ApiContext, runner: web.AppRunner) -> Callable[[Json], Awa
         context.away = False
 
     async def restart(body: Json) -> Json:
+        context.away = True
         task = asyncio.create_task(simulate_outage(float(body.get("seconds", 1.0))))
         tasks.add(task)
         task.add_done_callback(tasks.discard)
