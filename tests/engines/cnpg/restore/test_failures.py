@@ -305,7 +305,7 @@ def test_clients_that_reconnect_at_once_do_not_stop_the_swap(
         while not stop.is_set():
             subprocess.run(
                 [*argv, "SELECT pg_sleep(20)"],
-                env={"PGAPPNAME": "guest", "LC_ALL": "C"},
+                env={"PGAPPNAME": "guest", "PGPORT": str(small.port), "LC_ALL": "C"},
                 capture_output=True,
                 check=False,
             )
