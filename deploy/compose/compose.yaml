@@ -14,7 +14,7 @@ services:
     stop_grace_period: 2m
     init: true
     user: "0:0"
-    # restic recognizes a stale lock immediately only if the lock has the same hostname
+    # Notifications name the host, and `H` in a schedule depends on it.
     hostname: hasteward
     read_only: true
     # its own mounts need no backup
@@ -28,6 +28,7 @@ services:
       - ./config.toml:/config.toml:ro
       - ./password:/password:ro
       - ${BACKUPS:-/srv/backups}:/backups
+      # also tells a new container that the lock of a killed one can be removed
       - state:/state
       # the host's docker client matches the version of its daemon
       - ${DOCKER_PROGRAM:-/usr/bin/docker}:/usr/local/bin/docker:ro

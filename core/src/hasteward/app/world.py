@@ -8,7 +8,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import SystemClock
@@ -99,14 +98,9 @@ def processes() -> Host:
     Its lock files are in the state directory, or in a temporary directory if that cannot be written.
     """
     from hasteward.adapters.host.processes import HostProcesses
-    from hasteward.adapters.restic.environment import is_writable_or_creatable, temporary_directory
-    from hasteward.adapters.restic.known_repositories import default_state_file
+    from hasteward.adapters.restic.environment import lock_folder
 
-    state = default_state_file(os.environ)
-    folder = state.parent if state else None
-    if folder is None or not is_writable_or_creatable(folder / "locks"):
-        folder = Path(temporary_directory(os.environ), f"hasteward-{os.getuid()}")
-    return HostProcesses(os.environ, folder / "locks")
+    return HostProcesses(os.environ, lock_folder(os.environ))
 
 
 def is_out_of_reach(request: RepositoryRequest) -> bool:

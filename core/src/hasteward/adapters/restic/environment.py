@@ -66,6 +66,14 @@ def is_writable_or_creatable(directory: Path) -> bool:
     return False
 
 
+def lock_folder(environment: Mapping[str, str]) -> Path:
+    """Return the folder of our lock files: in the state directory, or a temporary one if that is unusable."""
+    folder = xdg_path(environment, "STATE", "hasteward/locks")
+    if folder is not None and is_writable_or_creatable(folder):
+        return folder
+    return Path(temporary_directory(environment), f"hasteward-{os.getuid()}", "locks")
+
+
 def temporary_directory(environment: Mapping[str, str]) -> str:
     """Return a writable directory for restic's temporary files, even in an image without /tmp."""
     candidates = [environment.get("TMPDIR", "/tmp"), "/tmp", "/var/tmp"]  # noqa: S108 (restic's own default)

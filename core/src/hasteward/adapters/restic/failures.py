@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from hasteward.adapters.restic.disk import disk_of
-from hasteward.adapters.restic.location import command_for, local_path, redact_location
+from hasteward.adapters.restic.location import command_for, local_path, redact_location, restic_command
 from hasteward.adapters.secrets import Secrets
 from hasteward.domain.errors import (
     DependencyError,
@@ -214,8 +214,10 @@ def _error_from_status(
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
                 hint="a prune needs the repository to itself, so run this again when the other command has"
-                " ended; if that command was killed, hasteward removes its lock after 30 minutes; restic's"
-                " `unlock --remove-all` does so sooner, but also removes the locks of running programs",
+                " ended; the lock of a killed command expires after 30 minutes\n"
+                "to remove it sooner, first make sure that every backup, copy and prune of this repository"
+                " has ended, on all hosts and in all containers; then:"
+                f" {restic_command(location, 'unlock', '--remove-all')}",
             )
         case code if code == _WRONG_PASSWORD:
             return WrongPassword(

@@ -33,6 +33,13 @@ def command_for(location: str, named: Sequence[str], *words: str) -> str:
     return shlex.join(["hasteward", *words[:1], *repository_flags, *words[1:]])
 
 
+def restic_command(location: str, *words: str) -> str:
+    """Return a restic command line for this repository, to suggest in a hint. It shows no password."""
+    from hasteward.adapters.restic.program import program_name
+
+    return shlex.join([program_name(), "-r", redact_location(location), *words])
+
+
 def backend_of(location: str) -> str:
     """Return the backend of a remote location, for example ``s3``, or "" for a directory."""
     match = _REMOTE.match(location)

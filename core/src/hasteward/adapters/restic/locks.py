@@ -1,25 +1,156 @@
 """Run restic commands that lock the repository.
 
 If restic is killed, its lock stays until it is removed explicitly. Until then, the lock of a backup blocks
-every prune, and the lock of a prune blocks every other command.
+every prune, and the lock of a prune blocks every other command. We remove a lock only if its holder is known
+to be dead, because a prune beside a backup deletes that backup's data.
 """
 
 from __future__ import annotations
 
+import contextlib
+import os
 import random
+import re
+import socket
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
+from hasteward.adapters.restic.failures import Retries
+from hasteward.adapters.restic.lock_holders import EXPIRY_SECONDS, Holder, claimed_holders
 from hasteward.adapters.restic.process import Launcher
-from hasteward.domain.errors import RepositoryLocked
+from hasteward.domain.errors import RepositoryLocked, RunFailed
+
+#: A restic may have taken its lock this long after its record was last renewed.
+_UNSEEN_SECONDS = 2.0
+_REMOVED = re.compile(rb"removed (\d+) locks")
+
+
+@dataclass(frozen=True, slots=True)
+class Lock:
+    """A lock in the repository. `renewed` is in seconds since the epoch."""
+
+    hostname: str
+    pid: int
+    renewed: float
+
+    def has_expired(self, now: float) -> bool:
+        """Return whether nobody has renewed the lock for restic's 30 minutes."""
+        return now - self.renewed > EXPIRY_SECONDS
+
+    def may_belong_to(self, holder: Holder) -> bool:
+        """Return whether the lock names `holder`, and was written while `holder` was running."""
+        if (self.hostname, self.pid) != (holder.hostname, holder.pid):
+            return False
+        if self.renewed < holder.started:
+            return False
+        return holder.is_running or self.renewed <= holder.last_seen + _UNSEEN_SECONDS
+
+
+class LockReader:
+    """Reads the locks of a repository. Each is read once, because a renewed lock has a new name."""
+
+    def __init__(self, launcher: Launcher) -> None:
+        # A lock may be released while it is read, which is not worth a warning.
+        self._launcher = replace(launcher, retries=Retries())
+        self._known: dict[str, Lock] = {}
+
+    def names(self) -> list[str]:
+        """Return the names of the lock files; first those that have been read."""
+        listing = self._launcher.run(["list", "locks", "--no-lock"], doing="listing the locks")
+        return sorted(listing.decode().split(), key=lambda name: name not in self._known)
+
+    def read(self, name: str) -> Lock | None:
+        """Return a lock, or None if its file is gone, empty or damaged."""
+        from hasteward.adapters.restic.messages import LockDocument
+
+        if name not in self._known:
+            try:
+                text = self._launcher.run(["cat", "lock", name, "--no-lock"], doing="reading a lock")
+                document = LockDocument.model_validate_json(text)
+            except (RunFailed, ValueError):
+                return None
+            self._known[name] = Lock(document.hostname, document.pid, document.time.timestamp())
+        return self._known[name]
+
+
+def are_dead(locks: Sequence[Lock], holders: Sequence[Holder], now: float) -> bool:
+    """Return whether every lock has expired, or belongs to a restic of ours that has ended.
+
+    A holder accounts for one lock. A second lock with its host name and process id is another container's.
+    """
+    unused_holders = list(holders)
+    for lock in locks:
+        if lock.has_expired(now):
+            continue
+        candidates = [holder for holder in unused_holders if lock.may_belong_to(holder)]
+        if not candidates or any(holder.is_running for holder in candidates):
+            return False
+        unused_holders = [holder for holder in unused_holders if holder not in candidates]
+    return True
 
 
 def remove_stale(launcher: Launcher) -> None:
-    """Remove the locks whose process is gone, or has not renewed them for 30 minutes."""
+    """Remove the repository's locks if all of their holders are known to be dead.
+
+    Restic cannot remove a single lock. Nor would that help, since a prune waits for the live locks anyway.
+    """
     # without the options that are meant for another command
-    plain = replace(launcher, passwords={}, listen=None)
-    plain.run(["unlock", "--json"], doing="removing stale locks")
+    launcher = replace(launcher, passwords={}, listen=None, on_start=None)
+    reader = LockReader(launcher)
+    with claimed_holders(launcher.environment) as holders:
+        names = reader.names()
+        locks = []
+        for name in names:
+            if lock := reader.read(name):
+                locks.append(lock)
+            if not are_dead(locks, holders, time.time()):
+                return
+        # Reading takes time, in which a lock may have been taken or renewed.
+        if not locks or set(reader.names()) != set(names):
+            return
+        if all(map(_is_stale_for_restic, locks)):
+            _unlock(launcher, expected=len(locks))
+        elif len(locks) == len(names):
+            # A new container has another host name, or has given the process id to something else.
+            _unlock(launcher, "--remove-all", expected=len(locks))
+        else:
+            return
+        _remove_records(holders, locks)
+
+
+def _is_stale_for_restic(lock: Lock) -> bool:
+    """Return whether a plain ``restic unlock`` removes the lock.
+
+    If the lock's process id is in use here, restic instead sends SIGHUP to that process.
+    """
+    if lock.has_expired(time.time()):
+        return True
+    if lock.hostname != socket.gethostname():
+        return False
+    try:
+        os.kill(lock.pid, 0)
+    except OSError:
+        return True
+    return False
+
+
+def _unlock(launcher: Launcher, *flags: str, expected: int) -> None:
+    """Run ``restic unlock``. Raise if it has removed more locks than the `expected` dead ones."""
+    output = launcher.run(["unlock", *flags], doing="removing stale locks")
+    removed = _REMOVED.search(output)
+    if removed and int(removed[1]) > expected:
+        raise RepositoryLocked(
+            "another command locked the repository just as its stale locks were removed, and lost its lock",
+            hint="run this again when that command has ended",
+        )
+
+
+def _remove_records(holders: Sequence[Holder], removed_locks: Sequence[Lock]) -> None:
+    for holder in holders:
+        if any(lock.may_belong_to(holder) for lock in removed_locks):
+            with contextlib.suppress(OSError):
+                holder.record.unlink()
 
 
 def run_locking(
@@ -44,7 +175,7 @@ def run_locking(
             if not is_waiting:
                 launcher.retries.on_lock_wait(f"waiting for up to {seconds_left:.0f} s: {error.message}")
                 is_waiting = True
-        # each time, because the lock of a killed process only becomes stale once its parent has reaped it
+        # each time, because a dead lock stays for as long as there is a live one
         remove_stale(launcher)
         if recheck is None:
             retry_flags = ["--retry-lock", "5s"]

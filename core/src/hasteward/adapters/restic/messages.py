@@ -47,6 +47,14 @@ class ExitErrorMessage(BaseModel):
     message: str
 
 
+class LockDocument(BaseModel):
+    """The output of ``restic cat lock``."""
+
+    time: AwareDatetime
+    hostname: str
+    pid: int
+
+
 class _ErrorDetail(BaseModel):
     message: str
 

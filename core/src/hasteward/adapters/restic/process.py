@@ -20,6 +20,7 @@ from pathlib import Path
 from hasteward.adapters.descriptors import exit_descriptor, memory_descriptor
 from hasteward.adapters.restic.environment import cache_usable, child_environment, temporary_directory
 from hasteward.adapters.restic.failures import REJECTED, Redactor, ResticExit, Retries, failure, stalled
+from hasteward.adapters.restic.lock_holders import HolderRecord, new_record
 from hasteward.adapters.restic.password import Password, password_descriptor
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.stores.files import ssh_files_prefix
@@ -35,6 +36,14 @@ _PROGRESS_BYTES = 64 * 1024
 #: the commands that delete files, which moves next to no bytes; they count the files in their output
 _DELETING = frozenset({"forget", "prune"})
 _FILE_COUNTER = re.compile(rb"(\d+ / \d+ [a-z ]+)\s*\Z")
+#: what restic prints if the file of its own lock is gone
+_LOST_LOCK = re.compile(
+    r"(unable to refresh lock|error while unlocking): .*(no such file|does not exist)"
+    r"|lock file was removed in the meantime"
+)
+_UNLOCK_FAILED = "error while unlocking"
+#: the statuses of a restic that has neither crashed nor been interrupted
+_ORDERLY_EXITS = frozenset({0, 1, 3, 10, 11, 12})
 _TERM_SECONDS = 5.0
 _POLL_SECONDS = 0.5
 
@@ -65,9 +74,10 @@ class ResticProcess:
         stdout: int,
         stderr: int,
         redact: Redactor,
+        record: HolderRecord | None = None,
     ) -> None:
         """Start watching `child` in a thread. `stdout` and `stderr` are the memory files that it prints
-        to.
+        to. `record` is that of a command that locks the repository.
         """
         self._child = child
         self._launcher = launcher
@@ -75,6 +85,13 @@ class ResticProcess:
         self._stderr = stderr
         self.redact = redact
         self.pid = child.pid
+        self._record = record
+        if record:
+            record.identify(child.pid)
+        #: whether somebody else is known to have removed its lock; restic's own report counts once it is gone
+        self.has_lost_lock = False
+        #: its stdout, kept after its exit only if it has lost its lock
+        self.output_without_lock = ""
         self._ended = threading.Event()
         #: a descriptor that becomes readable when restic has ended
         self.bell, bell_writer = os.pipe()
@@ -90,6 +107,10 @@ class ResticProcess:
         # WNOWAIT leaves the reaping to subprocess; ECHILD means that it has already reaped restic
         with contextlib.suppress(ChildProcessError):
             os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
+        if _LOST_LOCK.search(self.stderr_text()):
+            self.has_lost_lock = True
+        if self.has_lost_lock:
+            self.output_without_lock = _read_memory_file(self._stdout).decode("utf-8", "replace")
         self._ended.set()
         os.close(bell_writer)
 
@@ -104,6 +125,8 @@ class ResticProcess:
         poller.register(ended, select.POLLIN)
         try:
             while not poller.poll(_POLL_SECONDS * 1000):
+                if self._record:
+                    self._record.renew()
                 so_far = ResticExit(0, b"", self.stderr_end())
                 if so_far.last_retry and not REJECTED.search(so_far.last_retry):
                     self._launcher.retries.heard(self.redact(so_far.last_retry))
@@ -234,6 +257,11 @@ class ResticProcess:
         finally:
             self._close()
 
+    def stop_without_lock(self) -> None:
+        """Kill a restic whose lock is gone, before it saves a snapshot. Any thread may call this."""
+        self.has_lost_lock = True
+        self._kill_group()
+
     def kill(self) -> None:
         """Kill restic at once. Use this only if it holds no lock, because the lock would stay behind."""
         try:
@@ -249,8 +277,12 @@ class ResticProcess:
 
     def _close(self) -> None:
         """Reap the process and close our descriptors. Can be repeated."""
-        self._child.wait()
+        status = self._child.wait()
         self._waiter.join()
+        has_unlocked = status in _ORDERLY_EXITS and _UNLOCK_FAILED not in self.stderr_end()
+        if self._record and has_unlocked:
+            self._record.remove()
+        self._record = None
         if self._child.stdout is not None:
             self._child.stdout.close()
         for descriptor in (self.bell, self._stdout, self._stderr):
@@ -289,6 +321,8 @@ class Launcher:
     options: ResticOptions = field(default_factory=ResticOptions)
     #: the descriptors of certificates and keys
     files: tuple[int, ...] = ()
+    #: called with each new process that locks the repository
+    on_start: Callable[[ResticProcess], None] | None = None
 
     def start(
         self, arguments: Sequence[str], *, descriptors: Sequence[int] = (), stream_stdout: bool = False
@@ -321,6 +355,11 @@ class Launcher:
             argv = [*_death_signal_prefix(), *ssh_files_prefix(self.files), self.program.path]
             argv += [*options, *self.options.flags, *arguments]
             argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in other_pipes.items()]
+            inherited = [password_pipe, *other_pipes.values(), *self.files, *descriptors]
+            record = new_record(self.environment) if _takes_lock(arguments) else None
+            if record:
+                stack.callback(os.close, record.descriptor)
+                inherited.append(record.descriptor)
             try:
                 child = subprocess.Popen(
                     argv,
@@ -329,7 +368,7 @@ class Launcher:
                     stderr=stderr,
                     bufsize=0,
                     env=environment,
-                    pass_fds=(password_pipe, *other_pipes.values(), *self.files, *descriptors),
+                    pass_fds=inherited,
                     # its own process group, so that Ctrl-C reaches only us, and we can stop restic cleanly
                     process_group=0,
                 )
@@ -338,7 +377,12 @@ class Launcher:
                     f"restic could not be started: {error}", code="restic.missing"
                 ) from error
             redact = Redactor([password.strip(), *self.passwords.values(), *secrets_in(self.environment)])
-            return ResticProcess(child, self, stdout=os.dup(stdout), stderr=os.dup(stderr), redact=redact)
+            process = ResticProcess(
+                child, self, stdout=os.dup(stdout), stderr=os.dup(stderr), redact=redact, record=record
+            )
+        if self.on_start and _takes_lock(arguments):
+            self.on_start(process)
+        return process
 
     def _environment_for(self, command: str, password: str) -> dict[str, str]:
         """Return the environment for a restic subcommand, without variables that hold `password`."""
@@ -409,6 +453,13 @@ class Query:
     def close(self) -> None:
         """End the command."""
         self._process.end(0)
+
+
+def _takes_lock(arguments: Sequence[str]) -> bool:
+    command = arguments[0]
+    if command == "copy":
+        return True  # its --no-lock applies only to the source
+    return command not in {"init", "unlock"} and "--no-lock" not in arguments
 
 
 def _memory_file(name: str, stack: ExitStack) -> int:

@@ -17,6 +17,7 @@ from typing import Literal, Protocol, cast
 from hasteward.adapters.restic.disk import disk_of
 from hasteward.adapters.restic.known_repositories import Witness
 from hasteward.adapters.restic.location import backend_of, redact_location
+from hasteward.adapters.restic.lock_guard import LockGuard
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
 from hasteward.adapters.restic.program import ResticProgram
@@ -107,6 +108,7 @@ class ResticRepository:
             options=replace(options, extended=(*options.extended, *opened.options)),
             files=opened.descriptors,
         )
+        self._guard = LockGuard(self.launcher)
         self.disk = disk_of(location)
         self._where = redact_location(location)
         self._pending: dict[tuple[str, ...], PendingQuery] = {}
@@ -269,7 +271,7 @@ class ResticRepository:
         Call it from the thread that continues until the end of the save.
         """
         launcher = self._for_small_files if tags.type in METADATA_TYPES else self.launcher
-        return saving(launcher, path, tags, time, stall_seconds=stall_seconds)
+        return saving(launcher, path, tags, time, stall_seconds=stall_seconds, guard=self._guard)
 
     def save_tree(
         self,
@@ -283,7 +285,10 @@ class ResticRepository:
         """Save the local directories of `walk` as a snapshot. `tell` receives the number of bytes done."""
         from hasteward.adapters.restic.tree import save_tree
 
-        return save_tree(self.launcher, walk, tags, time, stall_seconds=stall_seconds, tell=tell)
+        with self._guard.writing(self.launcher) as watched:
+            saved = save_tree(watched, walk, tags, time, stall_seconds=stall_seconds, tell=tell)
+            self._guard.require_locks()
+        return saved
 
     def list_tree(
         self, snapshot_id: str, path: str, *, recursive: bool, stall_seconds: float

@@ -24,9 +24,10 @@ from functools import partial
 
 from hasteward.adapters.restic import locks
 from hasteward.adapters.restic.failures import ResticExit
+from hasteward.adapters.restic.lock_guard import LockGuard, discard_snapshots
 from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, enlarge_pipe
 from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, Unproven
-from hasteward.domain.snapshots.listing import HOST, SnapshotTags
+from hasteward.domain.snapshots.listing import HOST, SnapshotTags, SnapshotType
 from hasteward.ports.repository import Saved
 
 # /dev/fd/N and not <&N, because dash refuses descriptors above 9. echo runs in a subshell, so that the
@@ -54,9 +55,13 @@ class ResticSaveStream:
         *,
         path: str,
         stall_seconds: float,
+        guard: LockGuard,
+        is_manifest: bool,
     ) -> None:
         """Launch restic by calling `start`, which is called once more if the repository is locked."""
         self._launcher = launcher
+        self._guard = guard
+        self._is_manifest = is_manifest
         self._start = start
         self._process, self._pipes = start()
         self._doing = f"saving {path}"
@@ -96,6 +101,7 @@ class ResticSaveStream:
             self._error = None
             self._connect()
         self._is_connected = True
+        self._guard.note_locked(self._process)
         early, self._startup_buffer = self._startup_buffer, bytearray()
         self._write_all(memoryview(early))
 
@@ -145,6 +151,10 @@ class ResticSaveStream:
                 hint="an empty dump is a failed one; look at the database's own log",
                 code="proof.empty",
             )
+        if self._is_manifest:
+            # One look serves the whole backup, since its other streams are still running.
+            self._guard.look_for_locks()
+        self._guard.require_locks()
         # POSIX guarantees that a write of seven bytes to an empty pipe is atomic and does not block
         with contextlib.suppress(BrokenPipeError):
             os.write(self._pipes.word, _COMMIT)
@@ -153,6 +163,7 @@ class ResticSaveStream:
             outcome = self._process.wait_finished(self._stall_seconds)
         except ResticStalled:
             raise self._stalled_after_commit() from None
+        self._guard.require_locks()
         return self._verify_saved(outcome)
 
     def _verify_saved(self, outcome: ResticExit) -> Saved:
@@ -183,14 +194,8 @@ class ResticSaveStream:
 
     def _discard(self, snapshot: str) -> str:
         """Try to remove an incomplete snapshot. Return a clause for the error that says if this worked."""
-        try:
-            self._launcher.run(["forget", "--json", snapshot], doing=f"forgetting {snapshot[:8]}")
-            # an older restic reports success even if an append-only server has refused
-            left = self._launcher.run(["list", "snapshots", "--no-lock"], doing="listing the snapshots")
-        except HastewardError as error:
-            return f"; it could not be removed and must not be used: {error.message}"
-        if snapshot.encode() in left:
-            return "; it could not be removed and must not be used: the repository still lists it"
+        if obstacle := discard_snapshots(self._launcher, [snapshot]):
+            return f"; it could not be removed and must not be used: {obstacle}"
         return "; it was removed"
 
     def abort(self) -> None:
@@ -294,16 +299,32 @@ class _Pipes:
 
 @contextmanager
 def saving(
-    launcher: Launcher, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
+    launcher: Launcher,
+    path: str,
+    tags: SnapshotTags,
+    time: datetime,
+    *,
+    stall_seconds: float,
+    guard: LockGuard | None = None,
 ) -> Iterator[ResticSaveStream]:
-    """Begin a snapshot of one file. Nothing is saved if the context ends without `commit`."""
-    stream = ResticSaveStream(
-        launcher, lambda: _start(launcher, path, tags, time), path=path, stall_seconds=stall_seconds
-    )
-    try:
-        yield stream
-    finally:
-        stream.abort()
+    """Begin a snapshot of one file. Nothing is saved if the context ends without `commit`.
+
+    The snapshots of one backup share a `guard`, so that none is saved if another has lost its lock.
+    """
+    guard = guard or LockGuard(launcher)
+    with guard.writing(launcher) as watched:
+        stream = ResticSaveStream(
+            launcher,
+            lambda: _start(watched, path, tags, time),
+            path=path,
+            stall_seconds=stall_seconds,
+            guard=guard,
+            is_manifest=tags.type == SnapshotType.MANIFEST,
+        )
+        try:
+            yield stream
+        finally:
+            stream.abort()
 
 
 def _start(launcher: Launcher, path: str, tags: SnapshotTags, time: datetime) -> tuple[ResticProcess, _Pipes]:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from hasteward.adapters.restic.lock_guard import LockGuard
 from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.pair import reading_from
 from hasteward.adapters.restic.process import Launcher
@@ -24,13 +25,16 @@ def copy(source: Launcher, target: Launcher, sizes: Mapping[str, int], tell: Cal
     not copied again.
     """
     pair = reading_from(target, source)
+    guard = LockGuard(target)
     ids = list(sizes)
     copied_bytes = 0
     for start in range(0, len(ids), _IDS_AT_ONCE):
         batch = {snapshot_id: sizes[snapshot_id] for snapshot_id in ids[start : start + _IDS_AT_ONCE]}
         listening = replace(pair, listen=_progress_listener(batch, copied_bytes, tell))
-        # --no-lock applies only to the source; the target is locked
-        run_locking(listening, ["copy", "--no-lock", *batch], doing="copying snapshots")
+        with guard.writing(listening) as watched:
+            # --no-lock applies only to the source; the target is locked
+            run_locking(watched, ["copy", "--no-lock", *batch], doing="copying snapshots")
+            guard.require_locks()
         copied_bytes += sum(batch.values())
 
 

@@ -1,0 +1,149 @@
+"""What was written while its lock was gone is no backup, and spoils no later one."""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from real_restic import PASSWORD, TAGS, Processes
+from rest_store import serving
+
+from hasteward.adapters.restic.repository import ResticRepository
+from hasteward.builtin.copy.restic import copy
+from hasteward.domain.errors import Unproven
+from hasteward.domain.restic_options import ResticOptions
+from hasteward.ports.repository import Saved
+from hasteward.ports.tree import Walk
+
+NOW = datetime(2026, 3, 1, tzinfo=UTC)
+LOSS = "another program removed this run's lock"
+Restic = Callable[..., str]
+
+
+@pytest.fixture
+def remote(open_at: Callable[..., ResticRepository], location: Path) -> Iterator[ResticRepository]:
+    """The repository behind a server that, like S3, confirms the deletion of a missing file."""
+
+    def confirm_deletion(method: str, path: str) -> int:
+        is_missing_lock = path.startswith("/locks/") and not (location / path[1:]).exists()
+        return 200 if method == "DELETE" and is_missing_lock else 0
+
+    with serving(location) as store:
+        store.trouble = confirm_deletion
+        yield open_at(store.location)
+
+
+def back_up(repository: ResticRepository, meanwhile: Callable[[], object]) -> Saved:
+    """Save a dump and its manifest in the order of a backup."""
+    with (
+        repository.save("dump", TAGS, NOW, stall_seconds=60) as dump,
+        repository.save("manifest", replace(TAGS, type="manifest"), NOW, stall_seconds=60) as manifest,
+    ):
+        for stream in (dump, manifest):
+            stream.write(b"rows")
+            stream.end()
+        meanwhile()
+        manifest.commit()
+        return dump.commit()
+
+
+@pytest.mark.parametrize("place", ["repository", "remote"])
+def test_a_backup_whose_locks_were_removed_saves_nothing(
+    request: pytest.FixtureRequest, by_hand: Restic, place: str
+) -> None:
+    repository = request.getfixturevalue(place)
+
+    with pytest.raises(Unproven, match=LOSS):
+        back_up(repository, lambda: by_hand("unlock", "--remove-all"))
+
+    assert repository.snapshots() == []
+    assert back_up(repository, lambda: None).size == 4
+
+
+def test_a_long_upload_to_a_server_is_stopped_when_its_lock_is_gone(
+    remote: ResticRepository, by_hand: Restic
+) -> None:
+    def upload_until_stopped() -> None:
+        with remote.save("dump", TAGS, NOW, stall_seconds=60) as dump:
+            dump.write(bytes(2_000_000))  # more than is buffered before restic has its lock
+            by_hand("unlock", "--remove-all")
+            while True:
+                dump.write(b"row")
+                time.sleep(0.1)
+
+    with pytest.raises(Unproven, match=LOSS):
+        upload_until_stopped()
+
+    assert remote.snapshots() == []
+
+
+def test_a_restic_behind_a_script_is_not_taken_to_have_lost_its_lock(
+    remote: ResticRepository, tmp_path: Path
+) -> None:
+    program = remote.launcher.program
+    script = tmp_path / "restic"
+    script.write_text(f'#!/bin/sh\n{program.path} "$@"\nexit $?\n')
+    script.chmod(0o755)
+    remote.launcher = replace(remote.launcher, program=replace(program, path=str(script)))
+
+    assert back_up(remote, lambda: None).size == 4
+
+
+def save_folder(repository: ResticRepository, folder: Path) -> Saved:
+    walk = Walk([str(folder)], [], parent="")
+    return repository.save_tree(walk, TAGS, NOW, stall_seconds=60, tell=lambda _: None)
+
+
+@pytest.mark.parametrize("command", ["backup", "copy"])
+def test_a_prune_beside_an_upload_leaves_no_snapshot_and_the_next_one_is_whole(
+    open_at: Callable[..., ResticRepository],
+    cheap_repository: Callable[[Path, str], Path],
+    location: Path,
+    by_hand: Restic,
+    processes: Processes,
+    tmp_path: Path,
+    command: str,
+) -> None:
+    folder = tmp_path / "photos"
+    folder.mkdir()
+    (folder / "large").write_bytes(os.urandom(40_000_000))
+    source = open_at(cheap_repository(tmp_path / "source", PASSWORD))
+    original = save_folder(source, folder)
+
+    def upload(options: ResticOptions) -> None:
+        target = open_at(location, patience=60)
+        target.launcher = replace(target.launcher, options=options)
+        if command == "backup":
+            save_folder(target, folder)
+        else:
+            copy(source.launcher, target.launcher, {original.snapshot_id: original.size}, lambda _: None)
+
+    def large_packs() -> list[Path]:
+        return [pack for pack in location.glob("data/*/" + "?" * 64) if pack.stat().st_size > 1_000_000]
+
+    with ThreadPoolExecutor() as pool:
+        slow_upload = pool.submit(upload, ResticOptions(("local.connections=1",), 6000))
+        while not large_packs():
+            assert not slow_upload.done()
+            time.sleep(0.01)
+        (restic,) = processes.groups(location)
+        os.killpg(restic, signal.SIGSTOP)
+        try:
+            by_hand("unlock", "--remove-all")
+            by_hand("prune")
+            assert large_packs() == []
+        finally:
+            os.killpg(restic, signal.SIGCONT)
+        with pytest.raises(Unproven, match=LOSS):
+            slow_upload.result()
+
+    assert by_hand("list", "snapshots") == ""
+    upload(ResticOptions())
+    assert "no errors were found" in by_hand("check", "--read-data")
