@@ -6,26 +6,28 @@ export PATH := $(CURDIR)/.venv/bin:$(CURDIR)/.tools/bin:$(PATH)
 # Where it is set (containers often do), every process compiles every module again: twice the time of a command.
 unexport PYTHONDONTWRITEBYTECODE
 
-# Groups, not single tests, are handed to the workers (tests/conftest.py): servers are then set up once. Much of a
+# Groups, not single tests, are handed to the workers (tests/support/worker_groups.py). Much of a
 # test on real servers is waiting, so there are more workers than cores.
 WORKERS ?= 4
 ENGINE ?= cnpg
 DEMO_ARGS ?=
-SLICE ?=
+SHARD ?= $(shell cat .ci/shard)
 PYTEST_ARGS ?=
 PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+TRACING = $(if $(filter 1,$(COVERAGE)),--cov --cov-report=)
 BENCH_ARGS ?=
 SOURCES := core/src $(wildcard engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
 	tools/whole.py
 PYTHON := core engines console docs/conf.py tests tools $(wildcard bench)
 SCRIPTS := $(filter-out %.py %__pycache__,$(wildcard tools/*))
+CI_SCRIPTS := $(filter-out .ci/shard,$(wildcard .ci/*))
 
-.PHONY: help setup demo test test-wide test-long lint type docs bench fmt release clean
+.PHONY: help setup demo test test-always test-shard test-long costs lint type docs bench fmt release clean
 
 help:  ## this list
 	@echo "hasteward: make VERB"
 	@sed -n 's/^\([a-z-]*\):.*  ## \(.*\)/  \1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r verb what; do \
-	  printf '  %-10s %s\n' "$$verb" "$$what"; done
+	  printf '  %-12s %s\n' "$$verb" "$$what"; done
 
 setup:  ## install all that any verb needs: Debian packages, restic, .venv (says what; a no-op when all is there)
 	@tools/setup
@@ -36,26 +38,33 @@ setup-%:
 demo: setup-demo-$(ENGINE)  ## a database on this machine: triage, backup, damage, restore (ENGINE=cnpg, galera, vault, standalone, console)
 	@hasteward lab demo --engine $(ENGINE) $(DEMO_ARGS)
 
-test: setup-test  ## the quick tests (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process, COVERAGE=1 as CI)
+test: setup-test  ## the cheapest tests, and a backup and restore of each engine; about five minutes
+	@$(PYTEST) --part=quick $(TRACING) $(PYTEST_ARGS)
+
+test-always: setup  ## the other cheap tests, and a repair of each engine (`make test test-always COVERAGE=1` checks coverage)
+	@$(PYTEST) --part=always $(TRACING) --cov-append $(PYTEST_ARGS)
 ifeq ($(COVERAGE),1)
-	@$(PYTEST) -m "not long and not wide" --cov --cov-report= $(PYTEST_ARGS)
 	@gates=$$(python tests/support/contracts.py); echo "$$gates" | xargs -L 1 coverage report --precision=1 --fail-under=99.5
-else
-	@$(PYTEST) -m "not long and not wide" $(PYTEST_ARGS)
 endif
 
-test-wide: setup  ## more real servers, faults, the packages; CI runs it after `test`
-	@$(PYTEST) -m "wide and not long" $(PYTEST_ARGS)
+test-shard: setup  ## the shard of the dear tests that CI runs now (SHARD=n runs another)
+	@$(PYTEST) --part=$(SHARD) $(PYTEST_ARGS)
 
-test-long: setup  ## the lab itself, and a sample of every sweep: kills, faults, walks, mutants (SLICE=n runs a part, SEED=n repeats it, SWEEP=all takes all)
-	@$(PYTEST) -m long --durations=20 $(if $(SLICE),--slice=$(SLICE)) $(PYTEST_ARGS)
+test-long: setup  ## the weekly sweep: kills, faults, walks, mutants, the lab itself (SEED=n repeats a sample, SWEEP=all takes all)
+	@SEED=$${SEED:-$$(date +%s)} $(PYTEST) -m long --durations=20 $(PYTEST_ARGS)
+
+# pytest's status 5 means that no test is new.
+costs: setup  ## time the new tests, and update tests/costs.tsv (PYTEST_ARGS=PATH or PYTEST_ARGS=--part=3 times those again)
+	@: >.make/stopwatch.jsonl
+	@status=0; $(PYTEST) -m "not long" --stopwatch=.make/stopwatch.jsonl $(or $(PYTEST_ARGS),--part=new) || status=$$?; \
+	  python tests/support/record_costs.py .make/stopwatch.jsonl; [ $$status = 5 ] || exit $$status
 
 lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)
 	@ruff format --check $(PYTHON)
 	@lint-imports --no-cache
-	@for script in $(SCRIPTS); do sh -n "$$script"; done; for script in .ci/*; do bash -n "$$script"; done
-	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS) .ci/*; fi
+	@for script in $(SCRIPTS); do sh -n "$$script"; done; for script in $(CI_SCRIPTS); do bash -n "$$script"; done
+	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS) $(CI_SCRIPTS); fi
 
 type: setup-type  ## mypy, strict
 	@mypy $(SOURCES)

@@ -20,7 +20,13 @@ smartquotes = False  # they would turn the hyphens of --force into a dash
 # The source is the whole checkout, because pages link to files outside of docs/.
 root_doc = "docs/README"
 source_suffix = {".md": "markdown", ".py": "markdown"}
-include_patterns = ["*.md", "docs/**.md", "tests/lab/README.md", "tests/downstream/hasteward-*/**.py"]
+include_patterns = [
+    "*.md",
+    "docs/**.md",
+    "tests/README.md",
+    "tests/lab/README.md",
+    "tests/downstream/hasteward-*/**.py",
+]
 exclude_patterns = [".*", "**/.*", "dist"]
 
 html_theme = "furo"

@@ -1,57 +1,72 @@
-"""Which cases of a sweep run, and how tests are handed to the workers. Their tier is set by their marks."""
+"""What all tests share: an empty home, the sample of each sweep, and how they are handed to the workers."""
 
 from __future__ import annotations
 
 import gc
 import os
-import re
-from collections import Counter, defaultdict
-from collections.abc import Generator
-from functools import cache
+from collections import defaultdict
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
+import costs
 import coverage
 import pytest
-import slices
 import sweeps
 from hypothesis import HealthCheck, settings
+from parts import Part
+from stopwatch import Stopwatch
+from worker_groups import group_of
 
 ROOT = Path(__file__).parents[1]
-MARKS_OF_A_FILE = re.compile(r"^pytestmark = (\[\n.*?^\]|.*?$)", re.MULTILINE | re.DOTALL)
-#: The tests of these folders share their servers with the tests of their subfolders.
-SERVER_GROUPS = {
-    ROOT / "tests/console",
-    ROOT / "tests/core/builtin/operator",
-    ROOT / "tests/core/builtin/operator/claims",
-    ROOT / "tests/core/cli",
-    ROOT / "tests/core/kit",
-    ROOT / "tests/engines/cnpg",
-    ROOT / "tests/engines/galera",
-    ROOT / "tests/engines/sql/mysql",
-    ROOT / "tests/engines/sql/postgresql",
-    ROOT / "tests/engines/standalone",
-    ROOT / "tests/engines/vault",
-}
+COSTS = costs.read()
 
-# no test depends on the speed of the machine
-settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.load_profile("untimed")
+# No test depends on chance, on an earlier run, or on the speed of the machine.
+settings.register_profile(
+    "repeatable", derandomize=True, database=None, deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.load_profile("repeatable")
+
+
+@contextmanager
+def empty_home() -> Iterator[None]:
+    """Set HOME to a new folder. Without their variables, the XDG folders are below it."""
+    with TemporaryDirectory(prefix="home-") as home, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("HOME", home)
+        for name in [name for name in os.environ if name.startswith("XDG_")]:
+            patch.delenv(name)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def home_of_shared_fixtures() -> Iterator[None]:
+    with empty_home():
+        yield
+
+
+@pytest.fixture(autouse=True)
+def home_of_the_test() -> Iterator[None]:
+    with empty_home():
+        yield
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption(
-        "--slice",
-        type=int,
-        choices=slices.STARTS,
-        metavar="NUMBER",
-        help="collect only the files of this slice (tests/support/slices.py)",
-    )
+    parser.addoption("--part", help="run one part of the suite: quick, always, new, or a shard's number")
+    parser.addoption("--stopwatch", type=Path, metavar="FILE", help="append the seconds of each case to FILE")
 
 
-def pytest_configure() -> None:
-    """Put the programs that `tools/setup` has fetched on the PATH, however pytest was started."""
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.part is not None:
+        config.pluginmanager.register(Part(config.option.part, COSTS))
+    if config.option.stopwatch:
+        config.pluginmanager.register(Stopwatch(config.option.stopwatch.absolute()))
+    # the programs that `tools/setup` has fetched, however pytest was started
     os.environ["PATH"] = f"{ROOT / '.tools' / 'bin'}{os.pathsep}{os.environ['PATH']}"
+    # Tests that install packages need the user's package index, although their home is empty.
+    pip_config = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config", "pip/pip.conf")
+    os.environ.setdefault("PIP_CONFIG_FILE", str(pip_config))
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-cov starts the worker's own measurement
@@ -81,32 +96,6 @@ def pytest_collect_directory(path: Path, parent: pytest.Collector) -> Folder:
     return Folder.from_parent(parent, path=path)
 
 
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import a file of another slice, or of a later tier: what it needs may not be installed."""
-    if not collection_path.match("test_*.py"):
-        return None
-    if is_of_another_slice(collection_path, config.option.slice):
-        return True
-    if is_of_a_later_tier(collection_path, config.option.markexpr):
-        return True
-    return None
-
-
-def is_of_another_slice(file: Path, chosen: int | None) -> bool:
-    if chosen is None:
-        return False
-    return slices.slice_of(str(file.relative_to(ROOT / "tests"))) != chosen
-
-
-def is_of_a_later_tier(file: Path, mark_expression: str) -> bool:
-    """Whether `-m` excludes a tier that the whole file belongs to."""
-    terms = mark_expression.split(" and ")
-    if not all(re.fullmatch(r"(not )?\w+", term) for term in terms):
-        return False
-    marks = "".join(MARKS_OF_A_FILE.findall(file.read_text(encoding="utf-8")))
-    return any(f"not {tier}" in terms and f"pytest.mark.{tier}" in marks for tier in ("wide", "long"))
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Modules and collected tests stay to the end, so the garbage collector need not walk through them."""
@@ -126,13 +115,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=list(left_out))
         items[:] = [item for item in items if item not in left_out]
     for item in items:
-        # a long class that inherits from a quick one would get the shorter limit
+        # a slow class that inherits from a quick one would get the shorter limit
         limits = [mark.args[0] for mark in item.iter_markers("timeout")]
-        if limits and item.get_closest_marker("long"):
+        if limits:
             item.add_marker(pytest.mark.timeout(max(limits)), append=False)
-    # the largest groups on servers first, so that no worker is left alone with one at the end
-    sizes = Counter(group_of(file) for file in {item.path for item in items} if starts_servers(file))
-    items.sort(key=lambda item: (-sizes[group_of(item.path)], group_of(item.path)))
+    # the dearest groups first, so that no worker is left alone with one at the end
+    tests = {costs.function_of(item.nodeid) for item in items}
+    seconds = costs.seconds_by_group(cost for cost in COSTS.values() if cost.test in tests)
+    items.sort(key=lambda item: (-seconds[group_of_case(item.nodeid)], group_of_case(item.nodeid)))
 
 
 def not_sampled(items: list[pytest.Item]) -> set[pytest.Item]:
@@ -149,24 +139,8 @@ def not_sampled(items: list[pytest.Item]) -> set[pytest.Item]:
     }
 
 
-@cache
-def starts_servers(file: Path) -> bool:
-    """Read from the text, because the scheduler is given the names of tests and not their marks."""
-    return "mark.servers" in file.read_text(encoding="utf-8")
-
-
-@cache
-def group_of(file: Path) -> str:
-    """Return the name of the group of files that run on one worker, so that shared servers start once.
-
-    A file that starts servers belongs to the nearest of `SERVER_GROUPS` above it, or else to its own folder.
-    """
-    if not starts_servers(file):
-        return str(file)
-    for folder in file.parents:
-        if folder in SERVER_GROUPS:
-            return str(folder)
-    return str(file.parent)
+def group_of_case(node_id: str) -> str:
+    return group_of(node_id.partition("::")[0])
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -176,6 +150,6 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
     class Groups(LoadScopeScheduling):
         def _split_scope(self, nodeid: str) -> str:
-            return group_of(ROOT / nodeid.partition("::")[0])
+            return group_of_case(nodeid)
 
     return Groups(config, log)

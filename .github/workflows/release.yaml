@@ -11,19 +11,7 @@ defaults:
     shell: bash
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    container:
-      # The tests use the databases of this Debian. The lab makes namespaces.
-      image: debian:bookworm
-      options: --privileged --init
-    steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates git openssh-client
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # the tests run earlier releases
-          persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-      - run: git config --system --add safe.directory '*' && .ci/run
+    uses: ./.github/workflows/ci.yaml
 
   arm64:
     runs-on: ubuntu-24.04-arm

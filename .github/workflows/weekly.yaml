@@ -1,4 +1,4 @@
-# Runs every slice of `make test-long` once a week. actionlint accepts this file, but it has never run on GitHub.
+# Runs `make test-long` once a week. actionlint accepts this file, but it has never run on GitHub.
 name: weekly
 on:
   schedule:
@@ -10,27 +10,13 @@ defaults:
   run:
     shell: bash
 jobs:
-  slices:
-    runs-on: ubuntu-24.04
-    outputs:
-      numbers: ${{ steps.list.outputs.numbers }}
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - id: list
-        run: |
-          numbers=$(python3 tests/support/slices.py)
-          echo "numbers=$numbers" >>"$GITHUB_OUTPUT"
-
   test-long:
-    needs: slices
     strategy:
       fail-fast: false
       matrix:
-        slice: ${{ fromJSON(needs.slices.outputs.numbers) }}
+        group: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300
     container:
       # The tests use the databases of this Debian. The lab makes namespaces.
       image: debian:bookworm
@@ -44,4 +30,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --system --add safe.directory '*'
       # Each week has another sample of the sweeps, and a job that is run again has the same.
-      - run: make test-long SLICE=${{ matrix.slice }} SEED=${{ github.run_number }}
+      - run: make test-long SEED=${{ github.run_number }} PYTEST_ARGS="--splits=${{ strategy.job-total }} --group=${{ matrix.group }}"

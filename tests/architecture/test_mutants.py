@@ -220,7 +220,7 @@ def test_most_other_mutants_of_an_engine_are_noticed(tmp_path: Path, engine: str
         tmp_path,
         files,
         [f"tests/engines/{engine}/{name}" for name in tests],
-        "not long and not wide and not servers",
+        "not long and not full_setup and not servers",
     )
 
     outcome = try_mutants(tmp_path, SAMPLE)

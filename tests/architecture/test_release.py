@@ -32,7 +32,6 @@ def test_everything_has_the_same_version(tracked: list[tuple[str, str]]) -> None
     assert [(name, one) for name, one in found if one != __version__] == []
 
 
-@pytest.mark.wide
 @needs("actionlint")
 def test_actionlint_accepts_the_workflows(root: Path) -> None:
     done = run(root, "actionlint", *map(str, root.glob(".github/workflows/*")))
@@ -60,7 +59,6 @@ def checkout(root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ite
 
 
 @needs("gpg", "helm")
-@pytest.mark.wide
 def test_what_would_spoil_a_release_is_refused_before_anything_is_built(checkout: Path) -> None:
     def refusal(*argv: str) -> str:
         done = run(checkout, "tools/release", *argv)

@@ -19,7 +19,6 @@ from hasteward_lab.postgres.archived import archived_lab
 from tests.console.support.running_console import OPERATE, Console, kubectl, started, tokens, without_settings
 
 pytestmark = [
-    pytest.mark.wide,
     pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),
 ]
 CHART = str(Path(__file__).parents[2] / "deploy" / "chart")

@@ -29,7 +29,7 @@ from hasteward.testing import FakeKubernetes
 
 from tests.console.support.running_console import started, tokens
 
-pytestmark = [pytest.mark.wide, pytest.mark.servers]
+pytestmark = pytest.mark.servers
 SHOP = ClusterRef("standalone", "office", "shop")
 PLUGIN = """
 import hasteward as hw

@@ -14,7 +14,7 @@ from pages import run_in_shell, steps, unprinted_lines
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 PAGE = (Path(__file__).parents[2] / "docs/recovery/disaster.md").read_text(encoding="utf-8")
 FILL = "CREATE TABLE t (n int PRIMARY KEY, word text); INSERT INTO t VALUES (1, 'one'), (20, 'twenty');"

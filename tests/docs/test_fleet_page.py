@@ -21,7 +21,7 @@ from hasteward.app.front import World
 from hasteward.cli.main import main
 from hasteward.testing import VirtualClock
 
-pytestmark = [pytest.mark.wide, needs("restic-rest-server")]
+pytestmark = [needs("restic-rest-server")]
 
 
 def section(page: str, heading: str) -> str:

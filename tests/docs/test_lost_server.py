@@ -17,7 +17,7 @@ from hasteward_lab.repository import write_repository
 
 from tests.compatibility.released_files import unpack
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 TESTS = Path(__file__).parents[1]
 PAGE = (TESTS.parent / "docs/recovery/disaster.md").read_text(encoding="utf-8")
@@ -62,6 +62,7 @@ def lose(folder: Path, **variables: str) -> Path:
         ("today", "web2"),
         pytest.param("4866807c", "web1", marks=pytest.mark.long),
         ("985aa077", "web2"),
+        ("a798272d", "web2"),
         pytest.param("today", "web1", marks=pytest.mark.long),
         pytest.param("4866807c", "web2", marks=pytest.mark.long),
     ],

@@ -40,7 +40,6 @@ def shell(tmp_path: Path) -> Iterator[tuple[str, dict[str, str]]]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.timeout(TIMEOUT + 60)
 def test_the_quickstart_runs_as_it_is_written(shell: tuple[str, dict[str, str]], tmp_path: Path) -> None:
     name, environment = shell

@@ -23,7 +23,7 @@ from tests.engines.sql.mysql.support.mysql_kit import TOOLS, MySQL, needs_mysql
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "recovery" / "disaster.md").read_text(encoding="utf-8")

@@ -7,10 +7,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
-pytestmark = pytest.mark.wide
-
 DOCS = Path(__file__).parents[2] / "docs"
 
 

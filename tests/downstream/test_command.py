@@ -10,8 +10,6 @@ from hasteward.app.front import World
 from hasteward.cli.main import main
 from hasteward.testing import FakeEntryPoint, VirtualClock
 
-pytestmark = pytest.mark.wide
-
 
 def test_it_deletes_what_a_restore_has_kept(
     toy_tests: ModuleType, capsys: pytest.CaptureFixture[str]

@@ -23,8 +23,6 @@ from hasteward.ports.context import DumpProof, RestoreOutcome
 from hasteward.ports.kubernetes import PODS, Output
 from hasteward.testing import EngineConformance
 
-pytestmark = pytest.mark.wide
-
 Patch = pytest.MonkeyPatch
 NO_READ = "test_no_read_that_fails_makes_the_verdict_bolder"
 NO_BACKUP = "test_a_backup_that_fails_or_is_killed_is_not_there"

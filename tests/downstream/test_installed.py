@@ -22,8 +22,6 @@ from hasteward.testing.conformance import (
     RestoreConformance,
 )
 
-pytestmark = pytest.mark.wide
-
 Run = Callable[..., subprocess.CompletedProcess[str]]
 
 

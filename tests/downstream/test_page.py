@@ -5,10 +5,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
-
-pytestmark = pytest.mark.wide
-
 PAGE = Path(__file__).parents[2] / "docs" / "developers" / "engines.md"
 
 

@@ -12,8 +12,6 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.wide
-
 PLUGIN = Path(__file__).with_name("hasteward-weights")
 PAGE = Path(__file__).parents[2] / "docs" / "developers" / "plugins.md"
 

@@ -14,8 +14,6 @@ import pytest
 
 from hasteward.testing.conformance import TriageConformance
 
-pytestmark = pytest.mark.wide
-
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "developers" / "engines.md"
 

@@ -13,8 +13,6 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
-pytestmark = pytest.mark.wide
-
 ROOT = Path(__file__).parents[2]
 PROJECTS = [
     tomllib.loads(path.read_text())["project"]

@@ -14,7 +14,6 @@ import yaml
 from hasteward.builtin.operator.policies import objects
 
 pytestmark = [
-    pytest.mark.wide,
     pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),
 ]
 DEPLOY = Path(__file__).parents[2] / "deploy"

@@ -15,7 +15,6 @@ from hasteward_lab.lab import Lab
 
 pytestmark = [
     pytest.mark.servers,
-    pytest.mark.wide,
     pytest.mark.timeout(600),
     pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),
 ]

@@ -14,7 +14,7 @@ from hasteward.builtin.operator.runners.job_body import JobSettings, job_body
 from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 DEPLOY = Path(__file__).parents[2] / "deploy"
 JOB = DEPLOY / "job/hasteward-job.yaml"
 #: applied with `-n`, where the database is

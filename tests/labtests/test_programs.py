@@ -8,8 +8,6 @@ import pytest
 
 from hasteward_lab.programs import MissingError, postgres_bin
 
-pytestmark = pytest.mark.wide
-
 
 def build(folder: Path, version: str) -> Path:
     """A folder with a stub initdb that prints its version."""

@@ -8,8 +8,6 @@ import pytest
 
 from hasteward_lab.waking import woken
 
-pytestmark = pytest.mark.wide
-
 
 def test_a_cancellation_that_coincides_with_the_event_is_not_lost() -> None:
     """Python 3.11's `asyncio.wait_for` would swallow this cancellation and keep the operator running."""

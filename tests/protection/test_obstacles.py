@@ -17,7 +17,7 @@ from . import fronts, obstacles
 from .host import Host
 from tests.console.support.running_console import started, tokens
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.usefixtures("clean_environment")]
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("clean_environment")]
 
 
 @dataclass(frozen=True)

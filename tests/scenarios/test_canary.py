@@ -24,7 +24,7 @@ from hasteward_lab import canaries
 from hasteward_lab.lab import Lab
 
 #: A busy machine can be ten times slower.
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
 
 #: Lists the files in a pod that contain a line of stdin, except in the data directory.
 SEARCH = "grep -rlaF --exclude-dir=pgdata -f - /controller /run /tmp /var /dev/shm 2>/dev/null || true"

@@ -21,7 +21,7 @@ from random_moments import Look, Watched, Writes, faults, rounds
 from hasteward_lab.conformance import Hasteward, copied
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 LOOKS = sweeps.size(12, 300)
 #: Changes mostly wait, so run several clusters in parallel.

@@ -1,4 +1,4 @@
-"""The fault table on real servers: always the same few points in `make test-wide`, others in a long run."""
+"""The fault table on real servers: always the same few points in a shard, others in a long run."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hasteward.domain.errors import ExitCode
 from hasteward_lab.lab import Lab
 from hasteward_lab.repository import write_repository
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 SAMPLE = {
     "backup/frame/dump/stdout/false/first",

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import sweeps
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 SCRIPT = Path(__file__).with_name("synthetic.py")
 TOOLS = Path(__file__).parents[2] / ".tools" / "bin"
 LIMIT_KIB = 100 * 1024

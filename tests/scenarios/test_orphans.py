@@ -19,7 +19,7 @@ from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.wrapper import READ_MARK, download_argv
 from hasteward.testing.reporter import Approval, RecordingReporter
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 POD = "pg-3"
 
 

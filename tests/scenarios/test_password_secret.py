@@ -12,7 +12,7 @@ import yaml
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 PAGE = Path(__file__).parents[2] / "docs" / "operate" / "repositories.md"
 ROLES = "/apis/rbac.authorization.k8s.io/v1/namespaces/db"

@@ -13,7 +13,7 @@ import pytest
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 CRDS = Path(__file__).parents[2] / "deploy" / "crds"
 API = "clinic.hasteward.prplanit.com/v1alpha1"

@@ -17,7 +17,7 @@ from hasteward_lab.conformance import Hasteward, copied
 from hasteward_lab.lab import Lab
 from hasteward_lab.programs import MissingError, postgres_bin
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 CHECKSUMS = resources.files("hasteward_lab.demo").joinpath("checksums.sql").read_text(encoding="utf-8")
 DATABASES = ("vault", "My Ledger")

@@ -14,7 +14,7 @@ from .model import KEEP_LAST, Command
 from .moves import BACKUP, PRUNE_TO_ONE, RESTORE, UNDO, of_cluster, restore_of
 from .targets import Target
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
 def on(*kinds: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:

@@ -19,7 +19,7 @@ from . import moments, moves, nights
 from .game import Game
 from .targets import Target
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 KINDS = ("postgres", "mariadb", "files")
 #: of the long test, for all kinds together

@@ -227,7 +227,6 @@ def test_a_console_without_anything_says_what_to_do(console: Console) -> None:
     assert "hasteward config init" in console.page("/repositories")
 
 
-@pytest.mark.wide
 def test_without_settings_it_prints_an_address_with_a_new_token_for_each_start(tmp_path: Path) -> None:
     environment = without_settings(HOME=str(tmp_path))
 
@@ -238,7 +237,6 @@ def test_without_settings_it_prints_an_address_with_a_new_token_for_each_start(t
         assert first.call("GET", "/", "").status_code == 401
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize(
     ("flags", "cause"),
     [

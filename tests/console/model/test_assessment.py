@@ -17,7 +17,6 @@ import pytest
 
 from tests.console.support.running_console import Machine, started, tokens
 
-pytestmark = pytest.mark.wide
 DAILY = '[jobs.backup]\nschedule = "@daily"\nclusters = ["wiki"]\n'
 
 

@@ -28,7 +28,6 @@ from tests.console.support.running_console import (
     tokens,
 )
 
-pytestmark = pytest.mark.wide
 PAGE = Path(__file__).parents[3] / "docs/operate/console.md"
 
 

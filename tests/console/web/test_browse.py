@@ -16,7 +16,6 @@ from hasteward_console.web.rendering import link
 
 from tests.console.support.running_console import VIEW, Console, Machine, started, tokens
 
-pytestmark = pytest.mark.wide
 CONTENT = "canary-content-of-a-file"
 PATTERN = "[ab]*, 100%41"
 ODD = os.fsdecode(b"two\nlines\xff")

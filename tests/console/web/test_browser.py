@@ -23,7 +23,6 @@ from hasteward_lab.demo import console as demo
 from tests.console.support.running_console import HOSTILE, started, without_settings
 
 pytestmark = [
-    pytest.mark.wide,
     pytest.mark.servers,
     pytest.mark.timeout(900),
     pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium, which tools/setup installs"),

@@ -16,7 +16,6 @@ from playwright.sync_api import expect, sync_playwright
 
 from tests.console.support.running_console import OPERATE, VIEW, Console, Machine, started, tokens
 
-pytestmark = pytest.mark.wide
 JOBS = """
 [jobs.nightly]
 command = "backup"

@@ -13,7 +13,7 @@ import pytest
 from tests.console.support.running_console import Console, started, tokens
 from tests.engines.sql.mysql.support.binlog_kit import LoggedSite, logged_site, moment
 
-pytestmark = [pytest.mark.wide, pytest.mark.servers]
+pytestmark = pytest.mark.servers
 MARKUP = "<img src=x onerror=alert(1)>'"
 
 

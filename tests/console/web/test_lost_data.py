@@ -15,7 +15,7 @@ import pytest
 from tests.console.support.running_console import PASSWORD, VIEW, Console, Machine, started, tokens
 from tests.engines.sql.mysql.support.binlog_kit import logged_site
 
-pytestmark = [pytest.mark.wide, pytest.mark.long]
+pytestmark = pytest.mark.long
 LOST = ("img/[ab]*, <i>", os.fsdecode(b"two\nlines\xff"), "docs/deep/manual")
 CONTENT = "saved" * 20_000
 PAGE = "/cluster?name=wiki"

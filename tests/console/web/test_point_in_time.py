@@ -20,7 +20,7 @@ from hasteward_lab.postgres.archived import archived_lab
 from tests.console.support.running_console import OPERATE, Console, started, tokens
 from tests.engines.sql.mysql.support.binlog_kit import LoggedSite, logged_site, moment
 
-pytestmark = [pytest.mark.wide, pytest.mark.servers]
+pytestmark = pytest.mark.servers
 
 
 @pytest.fixture(scope="module")

@@ -9,12 +9,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from hasteward_lab.repository import write_repository
 
 
-@pytest.mark.wide
 def test_it_is_in_no_output_and_no_record(tmp_path: Path) -> None:
     site, config = tmp_path / "site", tmp_path / "config.toml"
     site.mkdir()

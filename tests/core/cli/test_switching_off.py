@@ -35,7 +35,6 @@ def config(cli: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     return file
 
 
-@pytest.mark.wide
 @pytest.mark.servers
 def test_a_round_trip_needs_neither_the_groups_nor_their_libraries(tmp_path: Path) -> None:
     office = Office(tmp_path)
@@ -52,7 +51,6 @@ def test_a_round_trip_needs_neither_the_groups_nor_their_libraries(tmp_path: Pat
     assert (tmp_path / "shop" / "letter").read_text() == "shop"
 
 
-@pytest.mark.wide
 @pytest.mark.servers
 def test_the_console_names_a_command_that_is_off_and_completion_passes_over_it(tmp_path: Path) -> None:
     office = Office(tmp_path)

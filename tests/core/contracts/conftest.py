@@ -133,7 +133,7 @@ def lab() -> Iterator[Lab]:
         yield running
 
 
-@pytest.fixture(params=["fake", pytest.param("lab", marks=[pytest.mark.servers, pytest.mark.wide])])
+@pytest.fixture(params=["fake", pytest.param("lab", marks=pytest.mark.servers)])
 def side(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[FakeSide | LabSide]:
     """Each of the two sides in turn."""
     made = FakeSide(tmp_path) if request.param == "fake" else LabSide(request.getfixturevalue("lab"))

@@ -24,7 +24,7 @@ TAGS = SnapshotTags("toy", "pg", "db", "backup", "job", "run", "toy-1", PROOF)
 Make = Callable[[], Repository]
 
 
-@pytest.fixture(params=["fake", pytest.param("restic", marks=[pytest.mark.servers, pytest.mark.wide])])
+@pytest.fixture(params=["fake", pytest.param("restic", marks=pytest.mark.servers)])
 def make(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
     """A repository that does not exist yet."""
     if request.param == "fake":

@@ -19,7 +19,7 @@ from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, RecordingReporter
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 POD = PodRef("db", "pg-1", "postgres")
 RATES = (1, 2, 3, 6, 12)

@@ -11,8 +11,6 @@ from fault_sweep import points as table
 
 from hasteward.domain.errors import ExitCode
 
-pytestmark = pytest.mark.wide
-
 CODES = (401, 403, 404, 409, 429, 500, 503)
 #: how many calls of the API and of the store each verb makes at least
 CALLS = {

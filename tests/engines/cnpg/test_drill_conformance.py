@@ -20,8 +20,6 @@ from hasteward_cnpg.resources import CLUSTERS
 from tests.engines.cnpg.support import cnpg_kit as kit
 from tests.engines.cnpg.support.cnpg_kit import Server
 
-pytestmark = pytest.mark.wide
-
 KINDS = {"clusters": CLUSTERS, "pods": PODS, "persistentvolumeclaims": PERSISTENT_VOLUME_CLAIMS}
 FILL = "DROP TABLE IF EXISTS t; CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'one')"
 

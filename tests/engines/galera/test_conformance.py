@@ -112,7 +112,6 @@ class TestData(DumpConformance, RestoreConformance):
     def test_an_undo_that_fails_or_is_killed_leaves_one_of_both_and_is_ended_by_the_next(self) -> None:
         super().test_an_undo_that_fails_or_is_killed_leaves_one_of_both_and_is_ended_by_the_next()
 
-    @pytest.mark.wide
     def test_killed_at_every_13th_call_a_restore_leaves_the_old_or_the_new(self) -> None:
         """A sample of the full sweep."""
         assert deaths(self, 13, of_many_acts=False) == {"old", "new"}
@@ -128,7 +127,6 @@ class TestManyActs(RestoreConformance):
     def world(self, state: str = HEALTHY) -> testing.World:
         return world(state)
 
-    @pytest.mark.wide
     def test_killed_at_every_13th_call_a_restore_is_finished_by_the_next(self) -> None:
         assert deaths(self, 13, of_many_acts=True) == {"old", "new", "between"}
 
@@ -151,7 +149,6 @@ class TestManyActs(RestoreConformance):
         assert deaths(self, self.stride, of_many_acts=True) >= {"old", "new"}
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(3600)
 class TestSequences(SequenceConformance):
     engine = plugin

@@ -32,7 +32,6 @@ class ScratchServers:
         return database(pod, argv, stdin) or Result()
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestGalera(DrillConformance):
     engine = plugin

@@ -38,7 +38,6 @@ def left(request: pytest.FixtureRequest, app: Postgres, keeper: Any) -> Postgres
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize("left", ["loading", "kept"], indirect=True)
 def test_postgres_has_its_old_rows_again_after_undo(left: Postgres, keeper: Any) -> None:
     restored = rows(left) == NEW
@@ -53,7 +52,6 @@ def test_postgres_has_its_old_rows_again_after_undo(left: Postgres, keeper: Any)
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize("left", ["loading", pytest.param("kept", marks=pytest.mark.long)], indirect=True)
 def test_postgres_is_restored_and_cleared_up(left: Postgres, keeper: Any) -> None:
     before = [name for name in left.names() if name.startswith("hasteward_old_")]
@@ -86,7 +84,6 @@ def halted(request: pytest.FixtureRequest, mariadb: Any, steward: Any) -> Any:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize("halted", ["loading", "before-the-swap", "after-the-swap", "kept"], indirect=True)
 def test_mariadb_has_its_old_tables_again_after_undo(halted: Any, mariadb: Any, steward: Any) -> None:
     result = steward.undo()
@@ -97,7 +94,6 @@ def test_mariadb_has_its_old_tables_again_after_undo(halted: Any, mariadb: Any, 
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize(
     "halted", [pytest.param("loading", marks=pytest.mark.long), "after-the-swap"], indirect=True
 )

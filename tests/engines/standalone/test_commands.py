@@ -18,7 +18,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 
 @dataclass(slots=True)

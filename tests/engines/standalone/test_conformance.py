@@ -147,7 +147,6 @@ class _Host(FakeHost):
         return standalone_kit.local(self.folder).run(host, words, stall_seconds=stall_seconds)
 
 
-@pytest.mark.wide
 class TestSequences(_Directory, SequenceConformance):
     """In a pod, with a sample of the kills."""
 

@@ -9,7 +9,7 @@ import pytest
 from hasteward.app.front import PasswordText, RepositoryRequest, World, run
 from hasteward.builtin.diff.request import ChangeData, DiffData, DiffRequest
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 def compare(repository: Any) -> DiffData:

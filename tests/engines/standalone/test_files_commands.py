@@ -16,7 +16,7 @@ from real_restic import PASSWORD
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
 from tests.engines.standalone.support.files_kit import texts, write
 
-pytestmark = [pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.timeout(600)]
 
 
 @pytest.fixture

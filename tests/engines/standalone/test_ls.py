@@ -16,7 +16,6 @@ from hasteward import InvalidInput
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
 from tests.engines.standalone.support.files_kit import texts, write
 
-wide = pytest.mark.wide
 ODD = [
     "a*",
     "a?",
@@ -56,7 +55,6 @@ def test_directories_are_listed_level_by_level_and_in_pages(either: Any, site: P
             ls(either, path)
 
 
-@wide
 @pytest.mark.parametrize("names", [["a\udcff"], pytest.param(ODD, marks=pytest.mark.long)])
 def test_each_odd_name_restores_that_file_alone(either: Any, site: Path, names: list[str]) -> None:
     folder = site / "d\udcff\n"
@@ -75,7 +73,6 @@ def test_each_odd_name_restores_that_file_alone(either: Any, site: Path, names: 
         assert texts(folder) == live
 
 
-@wide
 def test_sqlite_is_listed_as_its_copy_below_the_name_that_was_given(either: Any, site: Path) -> None:
     (link := site.with_name("current")).symlink_to(site)
     with contextlib.closing(sqlite3.connect(site / "app.db")) as database:
@@ -87,7 +84,6 @@ def test_sqlite_is_listed_as_its_copy_below_the_name_that_was_given(either: Any,
     assert (file.place, file.size) == ((f"{link}/app.db",), (site / "app.db").stat().st_size)
 
 
-@wide
 def test_a_hard_link_in_a_tar_has_no_size_and_no_restore(streamed: Any, site: Path) -> None:
     write(site, {"a": "123"})
     os.link(site / "a", site / "b")
@@ -98,7 +94,6 @@ def test_a_hard_link_in_a_tar_has_no_size_and_no_restore(streamed: Any, site: Pa
     assert {(item.size, bool(item.restore)) for item in listed} == {(3, True), (None, False)}
 
 
-@wide
 def test_one_of_two_directories_is_restored_despite_the_exclusions_of_the_other(
     streamed: Any, site: Path
 ) -> None:
@@ -112,7 +107,6 @@ def test_one_of_two_directories_is_restored_despite_the_exclusions_of_the_other(
     assert texts(site) == {"a/f": "saved", "b/f": "live"}
 
 
-@wide
 @pytest.mark.servers
 def test_each_table_of_postgresql_comes_back_by_its_entry(app: Any, keeper: Any) -> None:
     tables = {'"a"."b.c"': 'a."b.c"', '"a.b"."c"': '"a.b".c', 'a.-x\n"*': 'a."-x\n""*"'}
@@ -134,7 +128,6 @@ def test_each_table_of_postgresql_comes_back_by_its_entry(app: Any, keeper: Any)
     assert refused.value.hint.endswith(f"hasteward ls --snapshot {ls(keeper).snapshot[:8]} --database app")
 
 
-@wide
 @pytest.mark.servers
 @pytest.mark.parametrize(
     ("most", "sized"), [(20_000, [True] * 3), (4, [True, False, False]), (1, [False] * 3)]
@@ -153,7 +146,6 @@ def test_all_tables_are_listed_even_if_the_manifest_is_full(
     assert [item.size is not None for item in items.values()] == sized
 
 
-@wide
 @pytest.mark.servers
 def test_a_table_of_mariadb_comes_back_by_its_entry(shop: Any, steward: Any) -> None:
     odd = "`-a.b ``*'`"

@@ -72,7 +72,7 @@ from tests.engines.standalone.support.standalone_kit import (
 )
 from tests.engines.standalone.support.standalone_kit import running as processes
 
-pytestmark = [needs_mongo, pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [needs_mongo, pytest.mark.servers, pytest.mark.timeout(600)]
 
 LONG = "ü" * 122
 
@@ -624,6 +624,7 @@ def leave_as(release: str, server: Mongo, keeper: Steward, case: str) -> None:
         ("4866807c", "kept"),
         pytest.param("4866807c", "swapping", marks=pytest.mark.long),
         ("985aa077", "kept"),
+        ("a798272d", "kept"),
     ],
 )
 def test_a_restore_of_a_release_is_undone_and_discarded(

@@ -54,7 +54,6 @@ SICK = {
 }
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestVault(EngineConformance):
     engine = plugin

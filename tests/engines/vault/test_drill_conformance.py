@@ -62,7 +62,6 @@ class ScratchServers:
         return Result()
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestVault(DrillConformance):
     engine = plugin

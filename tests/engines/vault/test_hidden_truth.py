@@ -301,7 +301,6 @@ def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -
         assert votes < len(truth.voters) // 2 + 1, "a majority that is left elects a leader itself"
 
 
-@pytest.mark.wide
 @settings(max_examples=2000, deadline=None)
 @given(truths, requests)
 def test_no_plan_loses_an_acknowledged_entry(truth: Truth, request: RepairRequest) -> None:
@@ -326,7 +325,6 @@ def test_no_plan_of_very_many_loses_an_acknowledged_entry() -> None:
     assert done > count // 100, "what plans nothing loses nothing"
 
 
-@pytest.mark.wide
 @settings(max_examples=500, deadline=None)
 @given(truths, requests, st.integers(0, 4))
 def test_hiding_a_member_never_widens_a_plan(truth: Truth, request: RepairRequest, hidden: int) -> None:

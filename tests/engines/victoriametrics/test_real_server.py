@@ -135,7 +135,6 @@ def test_every_run_has_a_new_destination_and_each_can_be_restored(server: Server
             assert restored.values() == expected
 
 
-@pytest.mark.wide
 def test_a_dry_run_and_what_is_refused_change_nothing(server: Server, tool: Hasteward) -> None:
     def said(status: int, *argv: str) -> str:
         return tool.said(*argv, status=status)
@@ -159,7 +158,6 @@ def test_a_dry_run_and_what_is_refused_change_nothing(server: Server, tool: Hast
     assert (new.exists(), (other / "precious").exists(), server.values()) == (False, True, [1])
 
 
-@pytest.mark.wide
 def test_a_backup_that_fails_or_is_killed_leaves_no_snapshot_and_does_not_count(
     server: Server, tool: Hasteward
 ) -> None:
@@ -181,7 +179,6 @@ def test_a_backup_that_fails_or_is_killed_leaves_no_snapshot_and_does_not_count(
     assert "has no complete backup" in said
 
 
-@pytest.mark.wide
 def test_no_server_starts_on_a_killed_restore_and_the_same_command_finishes_it(tool: Hasteward) -> None:
     tool.said(*BACKUP)
     into = tool.folder / "new"
@@ -212,7 +209,6 @@ def test_no_server_starts_on_a_killed_restore_and_the_same_command_finishes_it(t
         assert restored.values() == [1]
 
 
-@pytest.mark.wide
 def test_the_key_for_snapshots_comes_from_the_file_of_curl(tool: Hasteward) -> None:
     with serving(tool.folder / "guarded", "-snapshotAuthKey=canary") as server:
         where = (*BACKUP, "--vm-url", server.url, "--vm-data-path", str(server.data))
@@ -224,7 +220,6 @@ def test_the_key_for_snapshots_comes_from_the_file_of_curl(tool: Hasteward) -> N
         assert ("reported by vmbackup" in said, "canary" in said, server.snapshots()) == (True, False, [])
 
 
-@pytest.mark.wide
 def test_the_wget_of_busybox_is_enough_as_in_the_official_image(server: Server, tool: Hasteward) -> None:
     programs = tool.folder / "bin"
     programs.mkdir()

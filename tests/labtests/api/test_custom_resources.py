@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from custom_objects import BAD, GOOD
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 CRDS = Path(__file__).parents[3] / "deploy" / "crds"
 

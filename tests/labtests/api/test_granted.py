@@ -17,7 +17,7 @@ from hasteward_lab.lab import Lab
 from hasteward_lab.repository import write_repository
 from hasteward_lab.rights import Difference, compare
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 Tool = Callable[..., "subprocess.CompletedProcess[str]"]
 

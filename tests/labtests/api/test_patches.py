@@ -12,8 +12,6 @@ from hasteward_lab.api.patches import apply, fields, json_patch, managed, merge
 from hasteward_lab.api.patches.managed import Owner
 from hasteward_lab.api.patches.shape import Shapes
 
-pytestmark = pytest.mark.wide
-
 CORE = Shapes()
 ONE, TWO = (Owner(name, managed.APPLY, "v1") for name in ("one", "two"))
 UPDATER = Owner("kubectl", managed.UPDATE, "v1")

@@ -18,8 +18,6 @@ from hasteward_lab.lab import Lab
 from hasteward_lab.rights import Right, compare, granted, used
 from hasteward_lab.state import LabError
 
-pytestmark = pytest.mark.wide
-
 JANE = User("jane", ("dev",))
 PODS_RULE = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
 

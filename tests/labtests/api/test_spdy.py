@@ -5,11 +5,7 @@ from __future__ import annotations
 import struct
 import zlib
 
-import pytest
-
 from hasteward_lab.api.wire import spdy
-
-pytestmark = pytest.mark.wide
 
 
 def syn_stream(number: int, deflate: zlib._Compress, **headers: str) -> bytes:

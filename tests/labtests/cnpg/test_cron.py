@@ -8,8 +8,6 @@ import pytest
 
 from hasteward_lab.postgres.operator.cron import Schedule
 
-pytestmark = pytest.mark.wide
-
 BEGIN = dt.datetime(2026, 2, 27, 23, 59, 30, 500, tzinfo=dt.UTC)
 
 

@@ -12,7 +12,7 @@ from hasteward_lab.postgres import objects
 from hasteward_lab.postgres.level import LEVELS
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1)]
 
 
 @pytest.mark.long

@@ -11,8 +11,6 @@ from hasteward_lab.mariadb.level import level
 from hasteward_lab.mariadb.operator.defaults import least_size, seconds
 from hasteward_lab.mariadb.operator.source import NoSourceError, choose
 
-pytestmark = pytest.mark.wide
-
 PODS = ["db-0", "db-1", "db-2"]
 OURS, THEIRS = "11111111-1111-11ef-8000-000000000001", "22222222-2222-11ef-8000-000000000002"
 

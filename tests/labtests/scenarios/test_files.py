@@ -8,8 +8,6 @@ from hasteward_lab import cli
 from hasteward_lab.scenarios import load
 from hasteward_lab.state import LabError
 
-pytestmark = pytest.mark.wide
-
 ALL = load.all_scenarios(None)
 GOOD = """
 name: good

@@ -71,7 +71,6 @@ def test_an_endless_password_file_is_refused() -> None:
         from_file("/dev/zero", "--here")
 
 
-@pytest.mark.wide
 def test_a_key_that_restic_has_written_is_well_formed(
     open_at: Callable[..., ResticRepository], tmp_path: Path
 ) -> None:
@@ -83,7 +82,6 @@ def test_a_key_that_restic_has_written_is_well_formed(
     assert strays.is_malformed(f"keys/{hashlib.sha256(costly).hexdigest()}", [costly])
 
 
-@pytest.mark.wide
 def test_a_prune_that_only_deletes_has_not_stalled(
     open_at: Callable[..., ResticRepository], location: Path
 ) -> None:
@@ -104,7 +102,6 @@ def test_a_prune_that_only_deletes_has_not_stalled(
     assert list(backend.names("data")) == []
 
 
-@pytest.mark.wide
 def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
     hasteward: Hasteward, tmp_path: Path
 ) -> None:
@@ -122,7 +119,6 @@ def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
     assert (hasteward(init).returncode, hasteward(copy).returncode) == (0, 0)
 
 
-@pytest.mark.wide
 @pytest.mark.usefixtures("hasteward")
 def test_a_repository_on_a_claim_is_not_created_locally(tmp_path: Path) -> None:
     decoy = tmp_path / "backups"
@@ -148,7 +144,6 @@ def twin(cheap_repository: Callable[[Path, str], Path], scratch: Path) -> Path:
     return cheap_repository(scratch / "twin", PASSWORD)
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize(
     ("more", "other"),
     [

@@ -22,7 +22,6 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import HastewardError
 
-pytestmark = pytest.mark.wide
 Opener = Callable[..., ResticRepository]
 
 

@@ -38,7 +38,6 @@ def test_no_variable_of_restic_changes_what_a_command_means() -> None:
     }
 
 
-@pytest.mark.wide
 def test_a_repository_with_its_own_credentials_inherits_no_others(
     monkeypatch: pytest.MonkeyPatch, program: ResticProgram, tmp_path: Path
 ) -> None:
@@ -69,7 +68,6 @@ def test_a_password_file_is_read_as_editors_save_it(encoding: str, tmp_path: Pat
     assert Password(lambda: from_file(str(path), "--here")).reveal() == "zwei Wörter"
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("exact", [True, False])
 def test_blanks_around_a_password_are_tried_both_ways(
     exact: bool, program: ResticProgram, environment: dict[str, str], tmp_path: Path
@@ -87,7 +85,6 @@ def test_blanks_around_a_password_are_tried_both_ways(
     )
 
 
-@pytest.mark.wide
 def test_a_password_that_is_wrong_either_way_does_not_open(
     open_at: Callable[..., ResticRepository], location: Path
 ) -> None:
@@ -95,7 +92,6 @@ def test_a_password_that_is_wrong_either_way_does_not_open(
         open_at(location, password=" not the one ").open()
 
 
-@pytest.mark.wide
 def test_an_unresponsive_server_is_reported_at_once(open_at: Callable[..., ResticRepository]) -> None:
     told: list[str] = []
     # port 9 of this machine: nobody listens there

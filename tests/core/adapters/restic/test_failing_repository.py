@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from fault_sweep.rest_server import Backend
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(2), pytest.mark.timeout(600)]
 PASSWORD = "correct horse battery"
 JOBS = """\
 restic_password_file = "{folder}/password"

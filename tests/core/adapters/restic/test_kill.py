@@ -19,7 +19,7 @@ from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 CHILD = """
 import os, sys, time

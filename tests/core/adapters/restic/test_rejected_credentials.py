@@ -74,7 +74,6 @@ REST = Store("rest:{url}/", 401, "", {"RESTIC_REST_USERNAME": "tester", "RESTIC_
 SWIFT = Store("swift:box:/", 401, "", {"ST_AUTH": "{url}/auth/v1.0", "ST_USER": "tester", "ST_KEY": "former"})
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("store", [S3, REST, SWIFT], ids=["s3", "rest", "swift"])
 def test_restic_does_not_wait_for_the_stall_timeout(
     store: Store, program: ResticProgram, environment: dict[str, str]

@@ -11,7 +11,7 @@ import pytest
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 def test_snapshots_of_any_machine_are_one_group_of_retention(

@@ -24,8 +24,6 @@ from hasteward.builtin.copy.request import CopyRequest
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = pytest.mark.wide
-
 PAGE = (Path(__file__).parents[4] / "docs/operate/repositories.md").read_text(encoding="utf-8")
 S3 = {
     "first": {"AWS_ACCESS_KEY_ID": "first", "AWS_SECRET_ACCESS_KEY": "first-secret"},

@@ -31,7 +31,7 @@ from hasteward.cli.paint import Paint
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.snapshots.listing import SnapshotTags, entries, manifest_path
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(4)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(4)]
 
 PASSWORD = "correct horse battery"
 BEGAN = datetime(2026, 3, 4, 5, 6, 7, tzinfo=UTC)

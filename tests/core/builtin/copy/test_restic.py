@@ -27,8 +27,6 @@ from hasteward.domain.errors import ExitCode, InvalidInput, RepositoryMissing, W
 from hasteward.domain.snapshots.listing import SnapshotTags, entries, manifest_path
 from hasteward.domain.snapshots.verdict import verdict_path, verdict_subject
 
-pytestmark = pytest.mark.wide
-
 PASSWORD, OTHER = "correct horse battery", "another one"
 PATH = "shop/pg/dump.sql"
 WHEN = datetime(2026, 3, 1, tzinfo=UTC)

@@ -16,7 +16,6 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.cli.main import main
 
 
-@pytest.mark.wide
 @pytest.mark.usefixtures("clean_environment")
 def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
     repository: ResticRepository,

@@ -35,8 +35,6 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed, WrongPassw
 from hasteward.ports.kubernetes import SECRETS, ApiConflict
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 
-pytestmark = pytest.mark.wide
-
 PASSWORD = "correct horse battery"
 YES = Confirmation(agreed=True)
 

@@ -18,7 +18,7 @@ from hasteward.builtin.mount.restic import require_fuse
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 PASSWORD = "correct horse battery"
 NOW = datetime(2026, 3, 4, 5, 6, 7, tzinfo=UTC)
 

@@ -214,7 +214,6 @@ class Race(FakeKubernetes):
         return body
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("races", [200, pytest.param(1000, marks=pytest.mark.long)])
 def test_many_races_have_one_leader_each(races: int) -> None:
     for seed in range(races):

@@ -23,8 +23,6 @@ from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.world import CLUSTER
 
-pytestmark = pytest.mark.wide
-
 OFTEN = "*/30 * * * *"
 #: for each kind, a policy that promises it and as little else as possible
 POLICY: dict[TaskKind, dict[str, Any]] = {

@@ -19,7 +19,7 @@ from real_restic import PASSWORD, file_system
 from hasteward.adapters.restic.disk import Disk
 from hasteward_lab.conformance import Hasteward
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 CONFIG = """\
 [clusters.papers]
 engine = "standalone"

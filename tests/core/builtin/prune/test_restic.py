@@ -38,7 +38,7 @@ from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.events import Event, PhaseStarted
 from hasteward.domain.snapshots.listing import entries, manifest_path
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 PASSWORD = "correct horse battery"
 SECRET = Password(lambda: PASSWORD, "the tests")

@@ -18,8 +18,6 @@ from hasteward.builtin.s3.bucket import Bucket, ObjectLock
 from hasteward.builtin.s3.rules import FileVersion
 from hasteward.domain.errors import DependencyError
 
-pytestmark = pytest.mark.wide
-
 OWN = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_DEFAULT_REGION": "here"}
 LOCK = ObjectLock("COMPLIANCE", 30)
 

@@ -18,7 +18,7 @@ from hasteward.app.front import PasswordText, RepositoryRequest, run
 from hasteward.builtin.check.request import CheckRequest, RepositoryCheckData
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 PASSWORD = "a password"
 BUCKET = "my-backups"
 

@@ -22,8 +22,6 @@ from hasteward.adapters.stores.credentials import (
 from hasteward.adapters.stores.variables import credentials_for, with_credentials
 from hasteward.domain.errors import InvalidInput
 
-pytestmark = pytest.mark.wide
-
 IRSA = {"AWS_ROLE_ARN": "arn:role", "AWS_WEB_IDENTITY_TOKEN_FILE": "/token", "AWS_REGION": "eu-west-3"}
 KEYS = {"AWS_ACCESS_KEY_ID": "aws", "AWS_SECRET_ACCESS_KEY": "s"}
 

@@ -24,7 +24,7 @@ from hasteward.domain.errors import HastewardError, InvalidInput, PermissionDeni
 from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_lab.repository import write_repository
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
+pytestmark = [pytest.mark.servers, needs("weed")]
 PASSWORD = "a password"
 BUCKET = "my-backups"
 TAGS = SnapshotTags("cnpg", "pg", "db", "backup", job="j", run="r", proof="commit-1")

@@ -34,7 +34,7 @@ from hasteward.builtin.s3.object_locks import protection
 from hasteward.domain.errors import HastewardError
 from hasteward_lab.repository import write_repository
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("minio"), needs("minio-client")]
+pytestmark = [pytest.mark.servers, needs("minio"), needs("minio-client")]
 DEPLOY = Path(__file__).parents[4] / "core/src/hasteward/builtin/s3/deploy"
 REGION = "eu-north-7"
 PASSWORD = "correct horse battery"

@@ -15,7 +15,7 @@ from hasteward.app.front import Finished, PasswordText, Policy, PruneRequest, Re
 from hasteward.builtin.s3.bucket import Bucket
 from hasteward.domain.snapshots.listing import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
+pytestmark = [pytest.mark.servers, needs("weed")]
 PASSWORD = "a password"
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from stores import needs
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
+pytestmark = [pytest.mark.servers, needs("weed")]
 MAIN = """
 import sys
 sys.modules.update(dict.fromkeys(["botocore", "apprise", "prometheus_client", "cronsim"]))

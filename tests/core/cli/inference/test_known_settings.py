@@ -80,7 +80,6 @@ def test_an_id_is_enough_on_its_own_host_and_another_host_gets_the_command(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_the_restore_of_a_gap_leaves_out_a_directory_that_was_added_since(host: Run, config: Path) -> None:
     config.write_text(f'backups_path = "near"\n{directory()}')
     Path("www/large").write_bytes(bytes(30_000_000))

@@ -82,8 +82,8 @@ def cluster() -> Iterator[ClusterRef]:
 @pytest.fixture(
     params=[
         "here",
-        pytest.param("busybox", marks=pytest.mark.wide),
-        pytest.param("ssh", marks=[pytest.mark.wide, needs_ssh]),
+        "busybox",
+        pytest.param("ssh", marks=[needs_ssh]),
     ]
 )
 def host(request: pytest.FixtureRequest, room: Path) -> Iterator[HostRef]:

@@ -21,7 +21,6 @@ hasteward verify "$@"
 """
 
 
-@pytest.mark.wide
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root mounts")
 @pytest.mark.skipif(Path(__file__).parts[1] in {"tmp", "var", "mnt"}, reason="the mounts would hide the code")
 def test_a_small_backup_is_verified_in_a_small_var_tmp(tmp_path: Path) -> None:

@@ -30,7 +30,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     reporter_of,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 HERE = DataLocation(pod_of(CLUSTER, "pg-2"), "")
 

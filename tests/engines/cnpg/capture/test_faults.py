@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-import pytest
-
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.backup.escrow import Escrow
@@ -107,7 +105,6 @@ def test_a_capture_says_what_it_is_in_its_tags_and_its_manifest() -> None:
     assert one.kubernetes.writes == []
 
 
-@pytest.mark.wide
 def test_a_capture_that_fails_or_is_killed_is_not_there() -> None:
     """Fail every call in every way, cut every stream at every point, and kill the run before every call."""
 

@@ -46,7 +46,6 @@ def crashed(pristine: Path) -> Iterator[tuple[LocalKubernetes, str, str]]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_the_end_of_valid_wal_is_found_past_the_last_checkpoint(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -66,7 +65,6 @@ def test_the_end_of_valid_wal_is_found_past_the_last_checkpoint(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_segments_that_are_preallocated_and_empty_hide_nothing(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -88,7 +86,6 @@ def test_segments_that_are_preallocated_and_empty_hide_nothing(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize(
     ("renamed", "since", "incomplete"),
     [("00000001{}.partial", 0, False), ("00000002{}", 1, False), ("00000002{}", 1, True)],
@@ -124,7 +121,6 @@ def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize("control", [bytes(8192), b"", None], ids=["of zeroes", "empty", "missing"])
 def test_a_member_with_a_broken_control_file_is_judged_by_its_wal(
     crashed: tuple[LocalKubernetes, str, str], control: bytes | None
@@ -149,7 +145,6 @@ def test_a_member_with_a_broken_control_file_is_judged_by_its_wal(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize("mark", ["backup_label", "global/pg_control.old"])
 def test_an_unfinished_clone_and_the_data_before_an_upgrade_have_no_position(
     crashed: tuple[LocalKubernetes, str, str], mark: str
@@ -162,7 +157,6 @@ def test_an_unfinished_clone_and_the_data_before_an_upgrade_have_no_position(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -206,7 +200,6 @@ def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_what_cannot_be_read_is_unread_and_what_is_empty_is_absent(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -228,7 +221,6 @@ def test_what_cannot_be_read_is_unread_and_what_is_empty_is_absent(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_files_of_a_running_server_are_not_read(crashed: tuple[LocalKubernetes, str, str]) -> None:
     api, _, _ = crashed
     api.servers["pg-1"].start()

@@ -15,7 +15,7 @@ from hasteward_cnpg.plugin import plugin
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, Server, Stored, context_for
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 Dump = Callable[..., Stored]
 

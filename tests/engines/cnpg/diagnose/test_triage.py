@@ -260,7 +260,6 @@ def triage(api: LocalKubernetes) -> TriageReport:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_healthy_pair(api: LocalKubernetes) -> None:
     answer = triage(api)
 
@@ -272,7 +271,6 @@ def test_a_healthy_pair(api: LocalKubernetes) -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_the_standbys_are_asked_at_once_and_the_primary_when_they_have_answered(
     pair: dict[str, Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -296,7 +294,6 @@ def test_the_standbys_are_asked_at_once_and_the_primary_when_they_have_answered(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_each_read_that_fails_makes_it_undeterminable(api: LocalKubernetes) -> None:
     reads: list[tuple[str, str]] = []
     api.faults.append(lambda verb, what, _: reads.append((verb, what)))
@@ -332,7 +329,6 @@ def garble(failing: tuple[str, str]) -> Any:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_stopped_server_is_not_proof_of_anything(api: LocalKubernetes) -> None:
     api.servers["pg-2"] = Server("nobody")
     try:
@@ -345,7 +341,6 @@ def test_a_stopped_server_is_not_proof_of_anything(api: LocalKubernetes) -> None
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_cluster_that_is_not_there(api: LocalKubernetes) -> None:
     api.objects["clusters", "other"] = api.objects.pop(("clusters", "pg"))
 
@@ -356,7 +351,6 @@ def test_a_cluster_that_is_not_there(api: LocalKubernetes) -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_two_primaries(api: LocalKubernetes, fresh: Server) -> None:
     api.servers["pg-2"] = fresh
     fresh.psql("CREATE TABLE its_own ()")
@@ -368,7 +362,6 @@ def test_two_primaries(api: LocalKubernetes, fresh: Server) -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_volume_without_a_pod_is_a_member_that_is_down(api: LocalKubernetes) -> None:
     labels = {"cnpg.io/cluster": "pg", "cnpg.io/instanceName": "pg-7", "cnpg.io/pvcRole": "PG_DATA"}
     api.objects["persistentvolumeclaims", "pg-7"] = {"metadata": {"name": "pg-7", "labels": labels}}
@@ -381,7 +374,6 @@ def test_a_volume_without_a_pod_is_a_member_that_is_down(api: LocalKubernetes) -
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_replica_that_no_longer_follows_the_primary(
     api: LocalKubernetes, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,7 +16,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     context_for,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 def test_rows_are_compared_on_the_primary(api: LocalKubernetes, small: Server, small_dump: Stored) -> None:

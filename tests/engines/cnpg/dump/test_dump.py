@@ -25,7 +25,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     reporter_of,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 GIB = 1024**3
 Dump = Callable[..., Stored]
 

@@ -8,8 +8,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-import pytest
-
 from hasteward.kit.scratch.capture_pod import UNPACK
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
@@ -23,8 +21,6 @@ from hasteward_cnpg.resources import DATA_DIRECTORY
 from hasteward_sql.postgresql.collect import catalog
 
 from tests.engines.cnpg.support import heal_kit
-
-pytestmark = pytest.mark.wide
 
 GLOBALS: dict[str, Any] = {
     "roles": [],

@@ -45,7 +45,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     stored,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 _USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if os.getuid() == 0 else []
 

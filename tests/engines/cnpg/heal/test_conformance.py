@@ -30,7 +30,6 @@ from tests.engines.cnpg.support.heal_kit import WithADump
 UNSAVED = RepairRequest(escrow=False)
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestCnpg(TriageConformance, HealConformance):
     """The fast cases: a restart has few acts."""
@@ -118,7 +117,6 @@ class TestNewVolumesAtLength(HealConformance):
 STRIDE = 9
 
 
-@pytest.mark.wide
 def test_two_members_in_one_run_are_ended_by_one_command_wherever_it_is_killed() -> None:
     """The operator recreates the first pod only after the second is repaired; the journal records
     the wait.

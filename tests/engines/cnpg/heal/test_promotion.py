@@ -35,7 +35,6 @@ from tests.engines.cnpg.support.promote_kit import STALE
 PROMOTE = RepairRequest(promote=3)
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(900)
 class TestPromotion(HealConformance):
     """The repair conformance tests, at a sample of the failure points."""
@@ -173,7 +172,6 @@ def test_undo_says_what_the_fence_of_a_former_primary_costs_and_names_the_whole_
 STRIDE = 23
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize(
     ("state", "fault"),
     [

@@ -285,7 +285,6 @@ FULL = {
 }
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestInterrupted(HealConformance):
     """Killed or failing at every n-th call."""

@@ -209,7 +209,6 @@ def test_beside_a_primary_that_hangs_too_nobody_is_stopped() -> None:
     assert (changes(world), world.reporter.warnings()) == ([], ["triage.not_stopped"])
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("fault", [pytest.param(FailNth, marks=pytest.mark.long), KillNth])
 def test_after_a_kill_at_many_calls_the_server_is_released_or_undo_releases_it(
     fault: Callable[[int], Any],

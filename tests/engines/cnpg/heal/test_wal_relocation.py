@@ -104,7 +104,6 @@ def test_wal_is_moved_out_and_back_and_is_the_same(volumes: Volumes) -> None:
     assert (volumes.content(), volumes.beside()) == (before, [])
 
 
-@pytest.mark.wide
 def test_wal_is_whole_wherever_a_move_is_killed_and_the_next_command_ends_it(volumes: Volumes) -> None:
     before = volumes.content()
     for left in itertools.count():
@@ -166,7 +165,6 @@ def segments(server: Server) -> list[str]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize(
     "consumer",
     [pytest.param(False, marks=pytest.mark.long), True],

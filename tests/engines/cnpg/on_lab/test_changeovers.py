@@ -34,7 +34,7 @@ from hasteward_cnpg.plugin import plugin
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 CLUSTER = ClusterRef("cnpg", "db", "pg")
 HEALTHY = "Cluster in healthy state"

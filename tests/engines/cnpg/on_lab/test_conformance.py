@@ -108,7 +108,7 @@ def fenced(site: PostgresSite) -> Iterator[PostgresSite]:
         site.lab.unfence(replica)
 
 
-@pytest.mark.smoke
+@pytest.mark.smoke("journey")
 class TestCnpg(LabConformance):
     subject = PostgresSite
     kills = sweeps.size(2, 10)

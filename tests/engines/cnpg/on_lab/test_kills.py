@@ -25,7 +25,7 @@ from tests.engines.cnpg.support.real_kit import (
     tool,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(2), pytest.mark.timeout(900)]
 
 #: The announcement of each act, in order; reseeding a healthy member runs them all.
 ACTS = (

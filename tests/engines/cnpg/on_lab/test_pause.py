@@ -13,7 +13,7 @@ from hasteward_lab.lab import Lab
 
 from tests.engines.cnpg.support.real_kit import CLUSTER, PAUSE, Tool, everything_is_well, kill_at, of, tool
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 
 def lose_the_primary_after_a_kill(lab: Lab, hasteward: Tool, *, act: str) -> None:

@@ -21,7 +21,7 @@ from tests.engines.cnpg.support.real_kit import (
     tool,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True)

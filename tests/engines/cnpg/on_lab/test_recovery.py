@@ -18,7 +18,7 @@ from hasteward_lab.postgres.archived import archive_folder, archived_lab, base_b
 
 from tests.engines.cnpg.support.real_kit import CLUSTER, Tool, kill_at, tool
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: autovacuum would commit in between
 SPEC = {"postgresql": {"parameters": {"track_commit_timestamp": "on", "autovacuum": "off"}}}

@@ -19,7 +19,7 @@ from hasteward_lab.state import LabError
 
 from tests.engines.cnpg.support.real_kit import PAUSE, Tool, returning, settle, update_status
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 #: a scenario, the member to repair, and the flags
 REPAIRS = {

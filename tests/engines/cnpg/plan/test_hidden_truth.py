@@ -241,7 +241,6 @@ def hold(drawn: Drawn) -> RepairPlan:
     return plan
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(300)
 @settings(max_examples=2000, deadline=None)
 @given(DRAWN)

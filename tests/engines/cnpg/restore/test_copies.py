@@ -21,7 +21,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
 )
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 ROWS = "1|one\n2|two"
 

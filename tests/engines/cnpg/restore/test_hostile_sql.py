@@ -25,7 +25,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     restore,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 Dump = Callable[..., Stored]
 HOSTILE = Path(__file__).with_name("hostile.sql")

@@ -224,7 +224,6 @@ NAMED = [
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_what_only_a_superuser_can_create_is_named_and_refused(
     single: LocalKubernetes, small: Server, dump: Dump
 ) -> None:
@@ -287,7 +286,6 @@ def least(small: Server) -> Server:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_owners_and_rights_of_everything_come_back_without_a_superuser(
     single: LocalKubernetes, least: Server, dump: Dump
 ) -> None:
@@ -306,7 +304,6 @@ def test_owners_and_rights_of_everything_come_back_without_a_superuser(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_no_password_of_the_load_is_in_an_argument(
     single: LocalKubernetes, small: Server, dump: Dump
 ) -> None:
@@ -328,7 +325,6 @@ def test_no_password_of_the_load_is_in_an_argument(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_role_and_a_database_of_a_dead_run_are_removed_by_the_next(
     single: LocalKubernetes, small: Server, dump: Dump
 ) -> None:
@@ -359,7 +355,6 @@ def closed(small: Server) -> Iterator[Server]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_server_that_does_not_let_the_role_in_says_so_before_anything_is_loaded(
     single: LocalKubernetes, closed: Server, dump: Dump
 ) -> None:
@@ -375,7 +370,6 @@ def test_a_server_that_does_not_let_the_role_in_says_so_before_anything_is_loade
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_an_old_psql_and_a_missing_extension_are_refused(
     single: LocalKubernetes, small: Server, dump: Dump
 ) -> None:

@@ -24,7 +24,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     reporter_of,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 USERS = ("My App", "a=b", "app", 'naïve ☃ \\ "q"  x', "o'brien")
 Dump = Callable[..., Stored]

@@ -12,7 +12,7 @@ from hasteward_cnpg.plugin import plugin
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, Server, Stored, context_for, plan_of
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 def rows(server: Server, database: str = "app") -> str:

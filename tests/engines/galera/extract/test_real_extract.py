@@ -28,7 +28,7 @@ from hasteward_galera.resources import DATA, pod_of
 from tests.engines.galera.support.galera_kit import CLUSTER
 from tests.engines.galera.support.galera_real import Node, Steward, as_this_user
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 ENGINE = load_engine(plugin)
 SHOP = """

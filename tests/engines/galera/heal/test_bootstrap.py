@@ -330,7 +330,6 @@ def test_a_stop_that_is_killed_anywhere_is_ended_by_the_next_repair() -> None:
     assert wrong == []
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(900)
 class TestStart(HealConformance):
     """Killed before every call, and every call failing once, in every way."""

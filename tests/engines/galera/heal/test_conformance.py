@@ -32,7 +32,6 @@ class Latched(testing.World):
         )
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestGalera(HealConformance):
     """The fast case: a sample of the failure points."""

@@ -47,7 +47,7 @@ REPAIRS = (
 )
 
 
-@pytest.mark.smoke
+@pytest.mark.smoke("journey")
 class TestGalera(LabConformance):
     subject = Site
     kills = sweeps.size(2, 10)

@@ -13,7 +13,7 @@ from hasteward_lab.state import LabError
 
 from tests.engines.galera.support.galera_site import MEMBERS, Site
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 EVERY_COMMIT = dict.fromkeys(MEMBERS, frozenset({0, 1, 2}))
 

@@ -10,7 +10,7 @@ from hasteward_lab.conformance.ledger import Ledger
 
 from tests.engines.galera.support.galera_site import MEMBERS, Site, run_remedy
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 
 @pytest.fixture

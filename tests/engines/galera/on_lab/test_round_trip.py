@@ -16,7 +16,7 @@ from hasteward_lab.conformance import cheap_repository
 
 from tests.engines.galera.support.galera_site import MEMBERS, Site, member_down
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 SYNCED = "SET wsrep_sync_wait = 15; SELECT 1 INTO @applied; USE app;"
 APP = """
 CREATE DATABASE app; USE app; CREATE SEQUENCE numbers INCREMENT BY 0;

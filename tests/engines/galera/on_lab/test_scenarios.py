@@ -28,7 +28,7 @@ from hasteward_lab.scenarios.galera import member
 from tests.engines.galera.support.galera_real import as_this_user
 from tests.engines.galera.support.galera_site import MEMBERS, Site, await_applied, broken, old_password
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(3), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(3), pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,7 @@ from hasteward_lab.walker import Patient, every_choice
 
 from tests.engines.galera.support.galera_site import await_applied, old_password
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
 Change = Callable[[Lab], object]
 #: Causes that no command can fix: what triage must report, and how the cause is removed.

@@ -152,7 +152,6 @@ def hold(
         assert less.treated <= full.treated, "who knows less does not do more"
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(300)
 @settings(max_examples=2000, deadline=None)
 @given(WORLDS, BLIND, REQUESTS)
@@ -177,7 +176,6 @@ def test_no_plan_and_no_start_of_a_hundred_thousand_loses_an_acknowledged_transa
             raise AssertionError(f"{drawn}: {error}") from error
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(300)
 def test_every_short_history_of_two_members_is_judged_as_it_was() -> None:
     """All histories of three events after a write, on a cluster of three: enumerated, not drawn."""

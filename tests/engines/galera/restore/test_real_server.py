@@ -40,7 +40,7 @@ from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE
 from tests.engines.galera.support.galera_real import Node, Steward, as_this_user
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 SHOP = """
 CREATE DATABASE shop CHARACTER SET utf8mb4; USE shop;

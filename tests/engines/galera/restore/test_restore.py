@@ -196,7 +196,6 @@ def test_a_filter_on_another_member_refuses_a_restore(site: Site) -> None:
         site.restore(ENGINE)
 
 
-@pytest.mark.wide
 def test_a_table_that_the_plan_has_not_seen_is_kept_despite_no_keep_old(site: Site) -> None:
     def migrate() -> None:
         if "stray" in (tables := site.database.schemas["shop"].tables):
@@ -214,7 +213,6 @@ def test_a_table_that_the_plan_has_not_seen_is_kept_despite_no_keep_old(site: Si
         site.undo(ENGINE)
 
 
-@pytest.mark.wide
 def test_kept_data_that_has_lost_a_table_is_put_back_only_by_name(site: Site) -> None:
     site.restore(ENGINE)
     kept = next(name for name in site.restore(ENGINE).outcome.kept if name.endswith("shop"))

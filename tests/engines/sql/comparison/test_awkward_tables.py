@@ -13,7 +13,7 @@ from tests.engines.sql.comparison.support.comparison_kit import (
     only_postgresql,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 ALL_ITEMS = ["100|10", "110|11", "200|20"]
 

@@ -20,7 +20,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 
 from tests.engines.sql.comparison.support.comparison_kit import ORDERS, Report, Shop
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 CANARY = "canary"
 #: Rows that end up missing, changed, new, in conflict, with another key, and in a table without a key.

@@ -18,7 +18,7 @@ from tests.engines.sql.comparison.support.comparison_kit import (
 )
 from tests.engines.standalone.support.standalone_kit import idle_after
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, only_mariadb_and_mysql]
+pytestmark = [pytest.mark.servers, only_mariadb_and_mysql]
 
 #: teams and people refer to each other, and to a table of another schema
 TABLES = """SET foreign_key_checks = 0;

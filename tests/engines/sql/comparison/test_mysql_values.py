@@ -10,7 +10,7 @@ import pytest
 
 from tests.engines.sql.comparison.support.comparison_kit import DATABASE, Shop, only_mariadb_and_mysql
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, only_mariadb_and_mysql]
+pytestmark = [pytest.mark.servers, only_mariadb_and_mysql]
 
 HOSTILE = [
     "'); CREATE TABLE broken_out (n int); -- ",

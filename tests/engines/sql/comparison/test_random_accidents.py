@@ -16,7 +16,7 @@ import sweeps
 from tests.engines.sql.comparison.support.comparison_kit import DATABASE, SPARE_DATABASE, Shop
 from tests.engines.sql.comparison.support.random_schema import PARENT_ROWS, ROWS, RandomSchema, RandomTable
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: the values of each row, by the table's name and the row's number
 Content = dict[tuple[str, int], str]

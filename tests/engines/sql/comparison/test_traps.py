@@ -8,7 +8,7 @@ import pytest
 
 from tests.engines.sql.comparison.support.comparison_kit import ORDERS, Shop, only_mariadb_and_mysql
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 def create_trigger(shop: Shop, name: str, event: str, statement: str) -> None:

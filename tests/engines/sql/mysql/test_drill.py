@@ -18,7 +18,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 
 @pytest.mark.usefixtures("shop")

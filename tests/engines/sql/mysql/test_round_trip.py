@@ -13,7 +13,7 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 BOTH = ("shop", "we-ird `x")
 
 

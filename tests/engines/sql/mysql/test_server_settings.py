@@ -15,7 +15,7 @@ from hasteward.domain.errors import Refused, RunFailed
 
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 #: global settings: the test value and the original
 FOR_ALL = {
     "sql_select_limit": ("1", "DEFAULT"),

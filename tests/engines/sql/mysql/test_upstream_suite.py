@@ -20,7 +20,7 @@ from tests.engines.sql.mysql.support.suite import script
 from tests.engines.sql.mysql.test_ordinary_schemas import by_the_raw_tool, cut_everywhere, new_servers, stop
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 PACKAGE = "mariadb-test-data"
 #: name prefixes of the files that create many objects
 MUCH = ("create", "ctype_u", "events", "func_", "partition", "sp", "subselect", "trigger", "type_", "view")

@@ -15,7 +15,7 @@ import pytest
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 INPUTS = Path(__file__).with_name("oracle")
 

@@ -13,7 +13,7 @@ from tests.engines.sql.postgresql.support import regress_kit
 from tests.engines.sql.postgresql.support.postgres_kit import drill, exported, programs_of
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
 
 #: Patterns of the objects that a refusal names, and their DROP syntax.
 _DROPS = {

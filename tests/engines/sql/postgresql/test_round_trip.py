@@ -21,7 +21,7 @@ from tests.engines.sql.postgresql.support.postgres_kit import DATABASES, Postgre
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.standalone_kit import Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: Statements that damage the data of content.sql in five databases.
 DAMAGE = {

@@ -11,7 +11,7 @@ import pytest
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: the programs that a target needs besides the clients
 TOOLS = (

@@ -49,7 +49,6 @@ def test_a_silent_member_and_a_second_name_do_not_stop_a_backup(
     assert keeper.reporter.warnings().count("primary.member_unread") == 1
 
 
-@pytest.mark.wide
 def test_a_run_stays_with_its_primary_and_the_next_refuses_two(
     app: Postgres, standby: Postgres, keeper: Any
 ) -> None:

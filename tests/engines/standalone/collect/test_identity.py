@@ -18,7 +18,7 @@ from hasteward.pipelines.snapshots.ownership import identify
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 @pytest.fixture

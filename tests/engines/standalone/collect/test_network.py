@@ -21,7 +21,7 @@ from tests.engines.sql.mysql.support import mysql_kit
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.standalone.support.standalone_kit import PASSWORD, MariaDB, Steward, Watched, local
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: an address of this machine that stands for another one
 HOST = "127.0.0.2"

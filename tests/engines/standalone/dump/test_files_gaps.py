@@ -90,7 +90,6 @@ def test_databases_in_use_are_gaps_that_their_hints_close(either: Any, site: Pat
     assert gaps(either, exclude_path=patterns) == {}
 
 
-@pytest.mark.wide
 @pytest.mark.servers
 def test_the_files_of_a_server_are_a_gap_while_it_runs(streamed: Any, site: Path) -> None:
     server = standalone_kit.MariaDB(site.parent)

@@ -19,7 +19,7 @@ DEPLOY = Path(__file__).parents[4] / "deploy"
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
-@pytest.mark.smoke
+@pytest.mark.smoke("journey")
 class TestMariaDBInAPod(LabConformance):
     """The real-server conformance tests."""
 

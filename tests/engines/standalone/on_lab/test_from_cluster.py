@@ -13,7 +13,7 @@ from hasteward_lab.lab import Lab
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.pod_kit import SECRET, PostgresPod, answers
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 CNPG = ("-e", "cnpg", "-n", "db", "-c", "pg")
 PASSWORDS = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname IN ('postgres', 'shop') ORDER BY 1"
 

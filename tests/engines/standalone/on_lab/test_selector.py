@@ -58,7 +58,6 @@ def lab() -> Iterator[Lab]:
         yield lab
 
 
-@pytest.mark.wide
 def test_backup_restore_and_the_printed_undo_find_the_primary(lab: Lab, tmp_path: Path) -> None:
     cheap_repository(tmp_path / "repository", "x")
     with Hasteward.on(lab, tmp_path, context="repair", password="x") as hasteward:

@@ -110,7 +110,6 @@ def test_a_dry_run_touches_nothing(keeper: Any, data: Path) -> None:
     )
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_dying_at_any_command_leaves_old_or_new_files(keeper: Any, data: Path, stride: int) -> None:

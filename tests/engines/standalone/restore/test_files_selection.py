@@ -56,7 +56,6 @@ def test_what_is_excluded_is_not_saved_and_stays_where_it_is(either: Any, site: 
     leaves_excluded_files_alone(either, site)
 
 
-@pytest.mark.wide
 def test_busybox_leaves_out_the_same(streamed: Any, site: Path, tmp_path: Path) -> None:
     streamed.via = busybox(tmp_path)
     leaves_excluded_files_alone(streamed, site)

@@ -32,8 +32,6 @@ from tests.engines.standalone.support.files_kit import (
     write,
 )
 
-pytestmark = pytest.mark.wide
-
 SAVED, LIVE = (dict.fromkeys(("one", "sub/two"), text) for text in ("saved", "live"))
 RELEASED = json.loads((Path(__file__).parents[3] / "compatibility/4866807c/files.json").read_text())
 

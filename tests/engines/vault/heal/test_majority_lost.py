@@ -304,7 +304,6 @@ def next_run(stage: Stage) -> Stage:
     return later
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("once", [False, True], ids=["dies", "fails"])
 @pytest.mark.parametrize("step", [41, pytest.param(sweeps.stride(8), marks=AT_LENGTH, id="long")])
 def test_whatever_call_fails_or_is_the_last_leaves_what_the_next_repair_ends(step: int, once: bool) -> None:
@@ -324,7 +323,6 @@ def test_whatever_call_fails_or_is_the_last_leaves_what_the_next_repair_ends(ste
     assert at > 40
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("step", [41, pytest.param(sweeps.stride(8), marks=AT_LENGTH, id="long")])
 def test_undo_takes_the_file_back_or_says_that_it_only_goes_forward(step: int) -> None:
     at = 0

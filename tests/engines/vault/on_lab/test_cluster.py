@@ -22,7 +22,7 @@ from hasteward_vault.plugin import plugin
 from tests.engines.vault.support.vault_kit import CLUSTER
 from tests.engines.vault.support.vault_real import Bao
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(240)]
 DEPLOY = Path(__file__).parents[4] / "deploy"
 
 

@@ -15,7 +15,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 
 from tests.engines.vault.support.vault_real import Bao
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
 WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 
 

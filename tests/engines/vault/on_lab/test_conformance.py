@@ -90,7 +90,7 @@ def taken_out(site: BaoSite) -> Iterator[BaoSite]:
             site.lab.chaos.lose_pvc(stray, f"data-{stray}")
 
 
-@pytest.mark.smoke
+@pytest.mark.smoke("journey")
 class TestVault(LabConformance):
     subject = BaoSite
     kills = sweeps.size(2, 20)

@@ -17,7 +17,7 @@ from hasteward_vault.plugin import plugin
 from tests.engines.vault.support.vault_kit import CLUSTER, ENGINE
 from tests.engines.vault.support.vault_real import Bao
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(240)]
 
 
 def create(bao: Bao, file: Path, leader: str, **wish: Any) -> dict[str, str]:

@@ -20,7 +20,7 @@ from hasteward_lab.walker import Patient, every_choice
 
 from tests.engines.vault.support.vault_real import Bao
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
 def has(finding: str) -> Callable[[TriageReport], bool]:

@@ -170,7 +170,6 @@ def test_a_table_of_the_file_comes_before_a_container_of_its_name(machine: Machi
     assert [one["code"] for one in answer["warnings"]] == ["containers.hidden"]
 
 
-@pytest.mark.wide
 def test_config_init_finds_the_containers(tmp_path: Path, machine: Machine) -> None:
     machine.has(container("shop-db-1", policy="default"), container("blog-db-1"))
     own = OwnMachine(tmp_path)
@@ -196,7 +195,6 @@ def test_a_run_that_finds_no_container_fails(machine: Machine) -> None:
     assert outcomes(machine("run")) == {"backup containers": "containers.none"}
 
 
-@pytest.mark.wide
 def test_jobs_back_up_volumes_by_policy_and_miss_a_container_until_it_is_retired(
     machine: Machine, cheap_repository: Callable[[Path, str], Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -79,7 +79,6 @@ def test_bad_input_writes_nothing(
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.wide
 def test_the_file_runs_all_its_jobs_and_is_never_replaced(tmp_path: Path) -> None:
     machine, folder = Machine(tmp_path), tmp_path / ODD.replace("\n", " ").replace("\x7f", "x")
     folder.mkdir()
@@ -112,7 +111,6 @@ def test_the_file_runs_all_its_jobs_and_is_never_replaced(tmp_path: Path) -> Non
     assert not (tmp_path / "second").exists()
 
 
-@pytest.mark.wide
 def test_a_dry_run_prints_a_file_in_which_odd_names_stay_text(tmp_path: Path) -> None:
     machine = Machine(tmp_path)
     (tmp_path / ODD).mkdir()

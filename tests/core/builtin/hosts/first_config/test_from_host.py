@@ -166,7 +166,6 @@ def paste(new: Machine, commands: list[str]) -> str:
     return done.stdout
 
 
-@pytest.mark.wide
 def test_a_host_comes_back_from_its_copies_also_after_a_false_start(disk: Path, tmp_path: Path) -> None:
     new, file = successor(disk, tmp_path), tmp_path / "etc/hasteward/config.toml"
     (offer,) = suggested(new.hasteward(*INIT, "--directory", "/etc"))
@@ -193,7 +192,6 @@ def test_a_host_comes_back_from_its_copies_also_after_a_false_start(disk: Path, 
 
 
 @pytest.mark.long
-@pytest.mark.wide
 def test_jobs_that_ran_too_early_do_not_hide_the_data_among_the_copies(disk: Path, tmp_path: Path) -> None:
     new = successor(disk, tmp_path)
     new.hasteward(*TAKE_OVER, "--yes", status=5)
@@ -207,7 +205,6 @@ def test_jobs_that_ran_too_early_do_not_hide_the_data_among_the_copies(disk: Pat
     assert "wiki is backed up by web2 now" in new.hasteward(*TAKE_OVER, "--dry-run")
 
 
-@pytest.mark.wide
 def test_no_at_a_terminal_leads_neither_to_yes_nor_to_the_timer(disk: Path, tmp_path: Path) -> None:
     new, init = successor(disk, tmp_path, "web1"), f"hasteward {' '.join(INIT)}"
 
@@ -219,7 +216,6 @@ def test_no_at_a_terminal_leads_neither_to_yes_nor_to_the_timer(disk: Path, tmp_
     assert ["--from-host" in command for command in suggested(namesake)] == [True]
 
 
-@pytest.mark.wide
 def test_a_copy_cannot_act_for_the_host_even_under_its_name(disk: Path, tmp_path: Path) -> None:
     new = successor(disk, tmp_path, "web1")
 
@@ -236,7 +232,6 @@ def test_a_copy_cannot_act_for_the_host_even_under_its_name(disk: Path, tmp_path
     assert (tmp_path / "srv/wiki/page").read_text() == "wiki"
 
 
-@pytest.mark.wide
 def test_hooks_are_shown_and_need_consent(tmp_path: Path) -> None:
     (script := tmp_path / "script").symlink_to("/bin/true")
     more = f'save_config = "with-hooks"\npre_hook = "{script}"'
@@ -260,7 +255,6 @@ def test_hooks_are_shown_and_need_consent(tmp_path: Path) -> None:
     assert "after_backup" not in file["clusters"]["far"]
 
 
-@pytest.mark.wide
 def test_a_mistake_names_its_cause_and_writes_nothing(disk: Path, tmp_path: Path) -> None:
     new = successor(disk, tmp_path)
 

@@ -46,7 +46,6 @@ eval "$(grep -o 'hasteward undo .*' restored | tail -n 1) --dry-run" >&2
 """
 
 
-@pytest.mark.wide
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root changes owners")
 def test_the_newest_files_go_to_the_same_names_and_etc_stays(tmp_path: Path) -> None:
     write_repository(tmp_path / "repository", "of-the-test")

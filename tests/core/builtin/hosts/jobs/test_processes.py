@@ -13,7 +13,7 @@ from local_servers import free_port
 from office import PASSWORD, Office, until
 from receivers import Mailbox
 
-pytestmark = [pytest.mark.wide, pytest.mark.servers]
+pytestmark = pytest.mark.servers
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from office import Office
 
-pytestmark = [pytest.mark.wide, pytest.mark.servers]
+pytestmark = pytest.mark.servers
 
 
 @pytest.fixture

@@ -68,7 +68,6 @@ def test_what_a_line_cannot_hold_is_refused(word: str) -> None:
     assert refused.value.code == "timer.invalid"
 
 
-@pytest.mark.wide
 @needs_systemd
 def test_units_replace_the_line_of_cron_and_leave_nothing_when_removed(machine: Machine) -> None:
     cron, folder = machine.etc / "cron.d" / "hasteward", machine.etc / "systemd" / "system"
@@ -94,7 +93,6 @@ def test_units_replace_the_line_of_cron_and_leave_nothing_when_removed(machine: 
     assert "next: hasteward timer install" in machine.hasteward("timer", "status", status=20)
 
 
-@pytest.mark.wide
 def test_a_timer_that_was_copied_by_hand_is_not_replaced_unasked(machine: Machine) -> None:
     old = machine.etc / "cron.d" / "hasteward"
     old.parent.mkdir()
@@ -107,7 +105,6 @@ def test_a_timer_that_was_copied_by_hand_is_not_replaced_unasked(machine: Machin
     assert not (machine.etc / "systemd").exists()
 
 
-@pytest.mark.wide
 def test_root_gets_no_timer_for_a_file_that_others_can_change(machine: Machine) -> None:
     (machine.etc / "hasteward").chmod(0o777)
 
@@ -117,7 +114,6 @@ def test_root_gets_no_timer_for_a_file_that_others_can_change(machine: Machine) 
     assert not (machine.etc / "cron.d").exists()
 
 
-@pytest.mark.wide
 def test_without_a_scheduler_or_a_valid_file_nothing_is_installed(machine: Machine) -> None:
     assert "neither systemd nor cron" in machine.hasteward("timer", "install", status=4)
 
@@ -126,7 +122,6 @@ def test_without_a_scheduler_or_a_valid_file_nothing_is_installed(machine: Machi
     assert not (machine.etc / "cron.d").exists()
 
 
-@pytest.mark.wide
 @needs_systemd
 def test_another_user_gets_units_of_their_own(tmp_path: Path) -> None:
     machine = Machine(tmp_path, NOBODY)
@@ -152,7 +147,6 @@ def test_a_line_that_is_too_long_for_the_alarm_goes_without() -> None:
     assert "alarm" not in units.cron_line(units.TimerCall(("x" * 940,), {}, "/state/alarm.sh"))
 
 
-@pytest.mark.wide
 def test_install_and_status_say_what_the_timer_lacks(machine: Machine) -> None:
     install, cron = ("timer", "install", "--force", "--scheduler"), machine.etc / "cron.d" / "hasteward"
     assert " postgresql.service mariadb.service " in machine.hasteward(*install, "systemd", "--dry-run")

@@ -19,7 +19,7 @@ import pytest
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 DEPLOY = Path(__file__).parents[5] / "deploy"
 PASSWORD = "canary of the claim"
 PG = ("-e", "cnpg", "-c", "pg", "-n", "db")

@@ -22,7 +22,6 @@ from tests.engines.cnpg.support.cnpg_kit import CLUSTER
 from tests.engines.cnpg.support.replica_cluster_kit import CUT_OFF, IDLE, STREAM, seen
 from tests.engines.galera.support.galera_replication import PURGED, staged
 
-pytestmark = pytest.mark.wide
 UNHEALTHY, SPLIT = "HastewardDatabaseUnhealthy", "HastewardSplitBrain"
 ERRANT = {"logged": "0-12-5"}
 

@@ -19,7 +19,7 @@ from hasteward_lab.lab import Lab
 from hasteward_lab.rights import Right
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 DEPLOY = Path(__file__).parents[5] / "deploy"
 OURS = "clinic.hasteward.prplanit.com/"
 POLICY = """

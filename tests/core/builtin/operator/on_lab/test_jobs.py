@@ -24,7 +24,7 @@ from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 DEPLOY = Path(__file__).parents[5] / "deploy"
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 SETTINGS = JobSettings("hasteward", "hasteward:0.1.0", retries=0)

@@ -12,7 +12,7 @@ import sweeps
 
 from hasteward_lab.crowd.crowd import Crowd, Told
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 MANY = sweeps.size(300, 10_000)
 
 

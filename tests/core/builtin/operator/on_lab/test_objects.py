@@ -17,7 +17,7 @@ from hasteward_lab.lab import Lab
 from hasteward_lab.postgres.archived import archive_folder, archived_lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 DEPLOY = Path(__file__).parents[5] / "deploy"
 OWN = ("-n", "hasteward")
 

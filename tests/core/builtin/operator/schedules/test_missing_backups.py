@@ -161,7 +161,6 @@ def test_vanished_backups_are_replaced_and_stay_reported_until_that_is_accepted(
     assert "backup.vanished" in reasons(site)
 
 
-@pytest.mark.wide
 def test_a_loss_just_before_a_scheduled_backup_is_told_everywhere(tmp_path: Path, mailbox: Mailbox) -> None:
     (tmp_path / "notify").write_text(mailbox.url)
     site = Site(notify=tmp_path, backupSchedule="10 * * * *")
@@ -311,7 +310,6 @@ def test_an_archive_that_was_found_broken_by_hand_is_reported_until_a_test_succe
     assert reasons(site) == []
 
 
-@pytest.mark.wide
 @pytest.mark.usefixtures("clean_environment")
 def test_nothing_is_written_into_another_repository_until_a_person_accepts_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cheap_repository: Callable[[Path, str], Path]

@@ -367,7 +367,6 @@ class Many(FakeKubernetes):
             yield Page([{"metadata": meta, "spec": spec, "status": status}], "1")
 
 
-@pytest.mark.wide
 def test_ten_thousand_objects_need_little_memory() -> None:
     cache = Cache(Many(), VirtualClock(), CacheScope(CONFIG_MAPS, ""), lambda _: None, watch_seconds=55)
 

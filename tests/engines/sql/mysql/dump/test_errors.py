@@ -14,7 +14,7 @@ from hasteward.ports.context import Tuning
 
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 
 def warned(steward: Any, code: str) -> list[str]:

@@ -10,7 +10,7 @@ import pytest
 from tests.engines.sql.mysql.support.binlog_kit import logged_site, moment
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 SERVERS = [
     pytest.param(False, "MIXED", id="mariadb-mixed"),

@@ -25,7 +25,7 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 #: `a.first` is larger than a pipe, so the dump program waits in it while nobody reads
 CONTENT = """CREATE DATABASE a; CREATE DATABASE b;

@@ -164,7 +164,6 @@ def test_a_clause_of_several_lines_gets_no_comma() -> None:
     assert clauses(create)[1] == [b"`a` int\n  NOT NULL", b"`b` int"]
 
 
-@pytest.mark.wide
 def test_a_quote_that_never_closes_does_not_fill_the_memory() -> None:
     with pytest.raises(Unproven, match="does not end within 64 MiB"):
         list(scan([b"DO '", *[b"x" * 2**20] * 65]))

@@ -10,7 +10,7 @@ import pytest
 from tests.engines.sql.mysql.support.binlog_kit import logged_site, moment
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 #: A dump has six digits of a FLOAT, so this key gets duplicates.
 DUPLICATES = """CREATE TABLE b.m (n INT PRIMARY KEY, f FLOAT, UNIQUE by_f (f));

@@ -17,7 +17,7 @@ from tests.engines.sql.mysql.support.binlog_kit import LOGGING, LoggedSite, logg
 from tests.engines.standalone.support.pod_kit import MariaDBPod, bare
 from tests.engines.standalone.support.standalone_kit import PASSWORD, running
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 #: `a` is changed while `b` is selected, which a filtered replay would skip
 WORK = """USE b; TRUNCATE a.t; USE a;

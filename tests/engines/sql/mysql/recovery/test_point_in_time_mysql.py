@@ -27,7 +27,7 @@ from tests.engines.sql.mysql.support.binlog_kit import (
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, needs_mysql
 from tests.engines.standalone.support.standalone_kit import PASSWORD
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600), needs_mysql]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600), needs_mysql]
 GTIDS = ("--gtid-mode=ON", "--enforce-gtid-consistency")
 WORK = """USE a; SET sql_generate_invisible_primary_key = ON;
 CREATE TABLE docs (j JSON, k JSON, d DECIMAL(9, 2), at TIMESTAMP(3) DEFAULT NOW(3), tags JSON,

@@ -13,7 +13,7 @@ from own_machine import Machine
 
 from tests.engines.sql.mysql.support.binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 
 from tests.engines.sql.mysql.support.binlog_kit import logged_site
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
 def test_only_the_accounts_of_the_restored_schema_come_back_and_the_plan_names_them() -> None:

@@ -15,7 +15,7 @@ from own_machine import Machine
 from tests.engines.sql.mysql.support.binlog_kit import LOGGING, LoggedSite, logged_site, moment
 from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 FLAVOURS = [
     pytest.param(False, id="mariadb"),

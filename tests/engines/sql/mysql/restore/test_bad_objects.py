@@ -55,7 +55,6 @@ def test_trouble_of_the_server_is_no_bad_object(error: str) -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.timeout(300)
 class TestOnMariadb:
     @pytest.fixture(autouse=True)

@@ -22,7 +22,7 @@ from tests.engines.sql.mysql.support.death_kit import GOOD, SPOILT
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 LEFT = Path(__file__).parents[4] / "compatibility"
 HAS = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE '{}' AND TABLE_NAME = '{}'"
 SWAPPED = HAS.format("%", "hasteward_swapped")
@@ -333,6 +333,8 @@ def test_a_socket_tells_the_same_identity(server: Any, steward: Any) -> None:
         ("4866807c", "copy", ["tiny"], 1),
         ("985aa077", "kept", ["tiny"], 1),
         ("985aa077", "swapped", ["tiny"], 1),
+        ("a798272d", "kept", ["tiny"], 1),
+        ("a798272d", "swapped", ["tiny"], 1),
     ],
 )
 def test_what_a_release_has_left_is_undone(

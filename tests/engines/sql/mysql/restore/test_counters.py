@@ -10,7 +10,7 @@ import pytest
 from tests.engines.sql.mysql.restore.test_concurrent_changes import server  # noqa: F401 - a fixture
 from tests.engines.sql.mysql.restore.test_schema_copies import oracle, warned  # noqa: F401 - a fixture
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 SHOP = """USE tiny; CREATE TABLE customers (id INT AUTO_INCREMENT PRIMARY KEY); CREATE DATABASE far;
 CREATE TABLE far.orders (customer INT, FOREIGN KEY (customer) REFERENCES tiny.customers (id));"""

@@ -21,7 +21,7 @@ from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle, r
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 #: the routine is older than the collation of the schema, so its dump alters the schema
 SHOP = """
 CREATE DATABASE s CHARACTER SET latin1; CREATE DATABASE far; CREATE TABLE far.f (n INT PRIMARY KEY); USE s;

@@ -27,7 +27,6 @@ def tiny(mariadb: Any) -> Iterator[Any]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_dying_at_any_act_of_the_swap_leaves_old_or_new(tiny: Any, steward: Any) -> None:
     found = die_everywhere(tiny, steward, lambda count: range(count - LAST_CALLS, count, 5))
     assert found == {"old", "new"}
@@ -41,7 +40,6 @@ def test_dying_at_any_command_of_a_restore_leaves_old_or_new(tiny: Any, steward:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize("step", [14, pytest.param(sweeps.stride(5), marks=pytest.mark.long, id="long")])
 def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_nothing(
     tiny: Any, steward: Any, step: int
@@ -73,7 +71,6 @@ def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_no
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_aside(
     tiny: Any, steward: Any
 ) -> None:
@@ -88,7 +85,6 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.parametrize(
     "everywhere", [False, pytest.param(True, marks=[pytest.mark.long, pytest.mark.timeout(1800)])]
 )
@@ -210,7 +206,6 @@ def test_the_table_that_the_swap_renames_tells_which_side_is_live(
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_drop_of_the_emptied_schema_that_fails_halfway_costs_no_program(tiny: Any, steward: Any) -> None:
     """With a foreign file in the schema's directory, the server drops the tables and then fails."""
     steward.backup()

@@ -16,7 +16,7 @@ import pytest
 
 from tests.compatibility.test_repositories_of_0_1_0 import Store
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 @pytest.fixture

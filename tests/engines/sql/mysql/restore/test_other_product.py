@@ -62,7 +62,6 @@ def sides(mariadb: Any, mysql: MySQL, steward: Any) -> Iterator[dict[str, Side]]
         server.sql("".join(drops) + users)
 
 
-@pytest.mark.wide
 @BOTH_WAYS
 def test_an_application_moves_with_force(sides: dict[str, Side], origin: str, destination: str) -> None:
     old, new = sides[origin], sides[destination]

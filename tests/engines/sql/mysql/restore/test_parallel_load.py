@@ -124,7 +124,6 @@ def pieces(steward: Any) -> set[str]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_four_sessions_restore_what_one_does(many: Any, steward: Any) -> None:
     good = many.content("many", "odd")
     steward.backup()
@@ -146,7 +145,6 @@ def test_four_sessions_restore_what_one_does(many: Any, steward: Any) -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_piece_that_fails_ends_the_others_and_nothing_goes_live(many: Any, steward: Any) -> None:
     steward.backup()
     many.sql("DELETE FROM many.heap")
@@ -195,7 +193,6 @@ def test_small_schemas_share_a_session_and_an_error_names_its_schema(many: Any, 
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_the_next_run_ends_a_statement_that_a_dead_one_has_left(many: Any, steward: Any) -> None:
     steward.backup()
     many.sql(
@@ -210,7 +207,6 @@ def test_the_next_run_ends_a_statement_that_a_dead_one_has_left(many: Any, stewa
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_an_index_may_take_longer_than_the_stall_timeout(steward: Any) -> None:
     server = mysql.connect(steward.context(), steward.via, user="root", password=standalone_kit.PASSWORD)
     steward.tuning = replace(steward.tuning, stall_seconds=5)

@@ -15,7 +15,7 @@ from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle  #
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 def findings(steward: Any) -> list[Check]:

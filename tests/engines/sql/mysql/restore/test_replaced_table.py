@@ -27,7 +27,7 @@ from tests.engines.sql.mysql.support.binlog_kit import logged_site, moment
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 only_mariadb = pytest.mark.parametrize("server", ["mariadb"], indirect=True)
 TRIGGERS = """
 CREATE TRIGGER z AFTER INSERT ON orders FOR EACH ROW INSERT INTO log VALUES (NEW.n);

@@ -25,7 +25,7 @@ from tests.engines.sql.mysql.restore.test_concurrent_changes import (  # noqa: F
 )
 from tests.engines.sql.mysql.restore.test_schema_copies import oracle, warned  # noqa: F401 - a fixture
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: a schema with partitions is loaded under its own name
 IN_PLACE = "CREATE TABLE tiny.parts (n INT) PARTITION BY HASH (n) PARTITIONS 1;"

@@ -25,7 +25,7 @@ from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mys
 from tests.engines.standalone.support import standalone_kit
 from tests.support.pages import documented_grants
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 CLUSTER = standalone_kit.CLUSTER
 MARKERS = "\n--\n-- Table structure for table `log`\n--\nUSE s;\nDELIMITER ;;\n-- Dump completed\n"
 #: all name their schema; the routine is older than the schema's collation, so its dump alters the schema

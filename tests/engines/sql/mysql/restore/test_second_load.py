@@ -17,7 +17,7 @@ from tests.engines.sql.mysql.restore.test_running_application import IN_PLACE
 from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle, warned  # noqa: F401 - a fixture
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: A dump has six digits of a FLOAT, so this key gets a duplicate.
 BAD_INDEX = """USE tiny; CREATE TABLE notes (n INT PRIMARY KEY, twice INT AS (n * 2));

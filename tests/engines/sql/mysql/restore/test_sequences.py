@@ -12,7 +12,7 @@ from hasteward_sql.mysql.restore.load.sequences import advance_sequences
 
 from tests.engines.standalone.support.standalone_kit import PASSWORD, HostRef
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: another member has given out the number 7
 BEHIND = """CREATE DATABASE billing; USE billing; CREATE SEQUENCE numbers INCREMENT BY 0;

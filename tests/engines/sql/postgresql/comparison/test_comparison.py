@@ -22,7 +22,7 @@ from tests.engines.cnpg.support.cnpg_kit import MemorySink, stored
 from tests.engines.sql.postgresql.support.postgres_comparison_kit import Shop, summary
 from tests.engines.standalone.support.standalone_kit import CLUSTER, PASSWORD
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 ORDERS = """
 CREATE TABLE customers (id serial PRIMARY KEY, name text UNIQUE, city text, extra json);

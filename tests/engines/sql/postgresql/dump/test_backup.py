@@ -22,7 +22,7 @@ from hasteward_sql.postgresql.restore.preflight.selection import expected_counts
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import PASSWORD, HostRef, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 @pytest.mark.parametrize("moment", ["--help", "--no-owner"])

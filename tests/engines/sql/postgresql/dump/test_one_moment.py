@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.facts.quoting import literal
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, conninfo, exported
 from tests.engines.standalone.support.standalone_kit import PASSWORD, HostRef, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 REWRITE = "ALTER TABLE t ALTER id TYPE bigint"
 ROWS = "FROM stdin;\n1\tone\n2\ttwo\n\\.\n"

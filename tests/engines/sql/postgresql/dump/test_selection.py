@@ -11,7 +11,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 LOG = '"log_""$(x)\'; *"'
 CONTENT = f"""

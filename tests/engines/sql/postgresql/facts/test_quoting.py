@@ -32,7 +32,6 @@ SERVER = settings(max_examples=15, deadline=None, suppress_health_check=[HealthC
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @SERVER
 @given(texts)
 def test_literals_are_spelled_as_the_server_spells_them(clean: Postgres, values: list[str]) -> None:
@@ -45,7 +44,6 @@ def test_literals_are_spelled_as_the_server_spells_them(clean: Postgres, values:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @SERVER
 @given(texts)
 def test_identifiers_name_what_they_should(clean: Postgres, values: list[str]) -> None:
@@ -59,7 +57,6 @@ def test_identifiers_name_what_they_should(clean: Postgres, values: list[str]) -
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_connection_strings_reach_the_database_they_name(clean: Postgres) -> None:
     for name in ("o'brien", "a=b", "back\\slash", 'q"q', "sp  ace", "ü", "x' host='nowhere"):
         clean.psql(f"CREATE DATABASE {identifier(name)} STRATEGY file_copy")

@@ -26,7 +26,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 
 from tests.engines.sql.postgresql.support import postgres_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 long = pytest.mark.long
 REFUSED, INVALID, UNTRIED, UNPROVEN = 21, 3, 4, 22
 ADD = "INSERT INTO orders SELECT max(id) + 1 FROM orders;"

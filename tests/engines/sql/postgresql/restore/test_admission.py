@@ -22,7 +22,7 @@ from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import CLUSTER, PASSWORD, Death, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 RULES = "local all postgres trust\nlocal shop,postgres customer scram-sha-256\nlocal all all peer\n"
 ROWS = "SELECT count(*) FROM t"

@@ -13,7 +13,7 @@ from hasteward_sql.postgresql.facts.quoting import literal
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import PASSWORD, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 BEHIND = """
 SET ROLE app;

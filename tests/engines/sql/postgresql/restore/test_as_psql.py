@@ -10,7 +10,7 @@ from hasteward.domain.events import Warned
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: Objects that depend on who loads them, in what order, and under which settings.
 CONTENT = """

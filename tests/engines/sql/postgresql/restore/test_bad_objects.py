@@ -13,7 +13,7 @@ from hasteward_sql.postgresql.facts.quoting import literal
 from tests.engines.sql.postgresql.support.postgres_kit import DATABASES, Postgres, drill, finely_cut
 from tests.engines.standalone.support.standalone_kit import PASSWORD
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 EMPTY = """DROP DATABASE IF EXISTS shop;
 CREATE DATABASE shop OWNER clerk TEMPLATE template0 ENCODING LATIN1 LOCALE 'C';"""

@@ -30,7 +30,7 @@ from tests.engines.standalone.support.standalone_kit import (
     local,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 RELEASED = Path(__file__).parents[4] / "compatibility" / "4866807c"
 ROLES = "SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles WHERE oid > 16383"
@@ -381,8 +381,9 @@ def test_what_4866807c_has_kept_is_undone_listed_and_discarded(clean: Postgres, 
     assert "hasteward" not in str(clean.content("app"))
 
 
-def test_the_last_of_two_restores_of_985aa077_is_undone(clean: Postgres, keeper: Any) -> None:
-    clean.psql((RELEASED.with_name("985aa077") / "postgres-kept.sql").read_text())
+@pytest.mark.parametrize("release", ["985aa077", "a798272d"])
+def test_the_last_of_two_restores_of_a_release_is_undone(clean: Postgres, keeper: Any, release: str) -> None:
+    clean.psql((RELEASED.with_name(release) / "postgres-kept.sql").read_text())
     assert kept(keeper) == [("database app", KeptKind.REPLACED)] * 2
 
     keeper.undo()

@@ -16,7 +16,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, exported, restore_from
 from tests.engines.standalone.support.standalone_kit import CLUSTER, Death, DyingHost, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 ODD = 'it\'s "a" $(copy); \\ ☃'
 #: Rows, a function and a comment imitate the dump's own markers. The schema is closed to other roles.

@@ -25,7 +25,7 @@ from tests.engines.standalone.support.standalone_kit import (
     engine,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: Functions and types are closed to other roles. Texts and a function have the name of the table.
 SHOP = r"""

@@ -30,7 +30,7 @@ from tests.engines.standalone.support.standalone_kit import (
     engine,
 )
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 long = pytest.mark.long
 
 SHOP = r"""

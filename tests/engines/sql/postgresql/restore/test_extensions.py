@@ -14,7 +14,7 @@ import pytest
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: Stubs with the relevant behaviour of two common extensions: pg_cron and the PostGIS geocoder.
 PECULIAR = {

@@ -16,7 +16,7 @@ from hasteward_standalone.plugin import plugin
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, finely_cut
 from tests.engines.standalone.support.standalone_kit import CLUSTER, PASSWORD, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 EMPTY = "DROP DATABASE IF EXISTS shop; CREATE DATABASE shop OWNER customer STRATEGY file_copy;"
 SHOP = r"""

@@ -11,7 +11,7 @@ from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle, differences, look
 from tests.engines.standalone.support.standalone_kit import Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: The settings and the encoding of one database must not reach the next. The view ends a batch.
 DATABASES = """

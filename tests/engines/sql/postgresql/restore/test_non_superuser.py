@@ -14,7 +14,7 @@ from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import PASSWORD
 from tests.support.pages import documented_grants
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 RENTED = rf"""
 CREATE ROLE "Customer" LOGIN CREATEDB CREATEROLE PASSWORD {literal(PASSWORD)};

@@ -18,7 +18,7 @@ from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle, differences, look
 from tests.engines.standalone.support.standalone_kit import Death, DyingHost, Watched
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 #: text as pg_dump writes it between objects
 MARKERS = r"""

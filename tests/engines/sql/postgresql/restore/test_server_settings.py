@@ -139,7 +139,6 @@ SET app.tenant = 'shop'; CREATE TABLE needs (a roomy, b tenant); INSERT INTO nee
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 @pytest.mark.long
 def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_rest(
     app: Any, keeper: Any
@@ -159,7 +158,6 @@ def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_res
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_rows_that_are_written_differently_without_a_setting_of_the_source_are_no_verdict(
     app: Any, keeper: Any
 ) -> None:
@@ -174,7 +172,6 @@ exec "$real" "$@" """
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(app: Any, keeper: Any) -> None:
     app.psql(
         "CREATE TABLE u (id int REFERENCES t);"
@@ -193,7 +190,6 @@ def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(ap
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_definition_that_comes_back_with_another_meaning_is_named(app: Any, keeper: Any) -> None:
     app.psql(
         "CREATE VIEW reworded AS SELECT 'a' AS kind UNION ALL SELECT 'b';"
@@ -270,7 +266,6 @@ def test_a_backup_that_waits_for_a_lock_names_the_lock_the_table_and_the_session
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_a_backup_waits_for_a_lock_again_after_it_has_named_the_session(app: Any, keeper: Any) -> None:
     keeper.tuning = Tuning(lock_seconds=0.2)
     with contextlib.ExitStack() as migration:

@@ -17,7 +17,7 @@ from hasteward.ports.context import TakeoverOptions
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, debian, restore_from
 from tests.engines.standalone.support.standalone_kit import CLUSTER, engine
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from hasteward.domain.errors import Refused
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support import standalone_kit
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = pytest.mark.servers
 
 OURS = "SELECT datname FROM pg_database WHERE datname ~ '^hasteward' ORDER BY 1"
 ROLES = "SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward' ORDER BY 1"

@@ -1,0 +1,46 @@
+"""A pytest plugin that selects one part of the suite, as tests/costs.tsv records it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+import costs
+import pytest
+from costs import ALWAYS, QUICK, UNPLACED, WEEKLY, Cost
+
+
+class Part:
+    """Keeps the tests of the part `name`. Numbers beyond the last shard begin again at the first."""
+
+    def __init__(self, name: str, recorded: Mapping[str, Cost]) -> None:
+        if name.isdecimal() and int(name) > 0:
+            name = str((int(name) - 1) % costs.shard_count(recorded.values()) + 1)
+        elif name not in {QUICK, ALWAYS, UNPLACED}:
+            raise pytest.UsageError(f"--part is {QUICK}, {ALWAYS}, {UNPLACED} or a number, not {name!r}")
+        self.name = name
+        self._recorded = recorded
+        own_files = {cost.file for cost in recorded.values() if cost.part == name}
+        self._other_files = {cost.file for cost in recorded.values()} - own_files
+
+    def pytest_report_header(self) -> str:
+        return f"part: {self.name}"
+
+    def pytest_ignore_collect(self, collection_path: Path, config: pytest.Config) -> bool | None:
+        """Do not import the files of other parts: that takes time, and they may need other packages."""
+        if self.name != UNPLACED and str(collection_path.relative_to(config.rootpath)) in self._other_files:
+            return True
+        return None
+
+    def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
+        config.hook.pytest_deselected(items=[item for item in items if not self._includes(item)])
+        items[:] = filter(self._includes, items)
+
+    def _includes(self, item: pytest.Item) -> bool:
+        if item.get_closest_marker("long"):
+            return False
+        cost = self._recorded.get(costs.function_of(item.nodeid))
+        if cost is None or cost.part == WEEKLY:
+            # Its author expects `make test` to run a test that has no cost yet.
+            return self.name in {UNPLACED, QUICK}
+        return cost.part == self.name
