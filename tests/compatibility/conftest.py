@@ -1,4 +1,7 @@
-"""What the releases c10b297 (0.1.0), c8f2157f, 4866807c and 985aa077 offered and stored keeps working."""
+"""What the releases offered and stored keeps working.
+
+They are c10b297 (0.1.0), c8f2157f, 4866807c, 985aa077 and a798272d (0.2.1).
+"""
 
 from __future__ import annotations
 

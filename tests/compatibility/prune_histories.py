@@ -9,7 +9,6 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.backups.history import needed_for_gaps
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.snapshots.gaps import StoredGap, gaps_tag
 from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, entries, manifest_path
@@ -27,11 +26,11 @@ IDENTITIES = (
 PATH = "db/pg/dump.sql"
 
 
-def kept(seed: int, *, released: bool = False) -> list[int]:
+def kept(seed: int) -> list[int]:
     """The numbers of the backups that stay.
 
     985aa077 could open a closed gap again when another cluster took the name. A backup that is kept only for
-    such a gap does not count for the `released`: any prune in between would have removed it.
+    such a gap does not count in its record: any prune in between would have removed it.
     """
     chance = random.Random(seed)  # noqa: S311  the same history for the same seed
     time, snapshots = datetime(2026, 1, 25, tzinfo=UTC), []
@@ -59,21 +58,9 @@ def kept(seed: int, *, released: bool = False) -> list[int]:
         proof = replace(tags, type="manifest", gaps=gaps_tag(gaps))
         snapshots.append(Snapshot(f"manifest{number}", time, manifest_path(PATH), proof, ""))
     policy = Policy(chance.randint(1, 3), chance.randrange(4), chance.randrange(3), chance.randrange(2))
-    staying = []
-    for job in decide(entries(snapshots), policy, time):
-        backup = job.entries[0].snapshot
-        only_for_gap = job.reasons[0].startswith("last without gap")
-        if job.kept and not (only_for_gap and released and _was_closed(backup, snapshots)):
-            staying.append(int(backup.id))
-    return sorted(staying)
-
-
-def _was_closed(good: Snapshot, snapshots: list[Snapshot]) -> bool:
-    """Whether its gap was closed at some time after the last backup that has it."""
-    having = [entry.snapshot for entry in entries(snapshots) if any(gap.id == good.id for gap in entry.gaps)]
-    ends = range(snapshots.index(having[0]) + 2, len(snapshots))
-    return any(good.id not in needed_for_gaps(entries(snapshots[:end])) for end in ends)
+    jobs = decide(entries(snapshots), policy, time)
+    return sorted(int(job.entries[0].snapshot.id) for job in jobs if job.kept)
 
 
 if __name__ == "__main__":
-    print(json.dumps([kept(seed, released=True) for seed in range(int(sys.argv[1]))], separators=(",", ":")))
+    print(json.dumps([kept(seed) for seed in range(int(sys.argv[1]))], separators=(",", ":")))

@@ -19,7 +19,7 @@ def classes(release: str) -> list[str]:
     return [f"{module}:{name}" for module, *names in rows for name in names]
 
 
-@pytest.mark.parametrize("release", ["c8f2157f", "985aa077"])
+@pytest.mark.parametrize("release", ["c8f2157f", "985aa077", "a798272d"])
 def test_the_classes_import_from_their_modules(release: str) -> None:
     assert all(isinstance(resolve_name(name), type) for name in set(classes(release)) - GONE)
 

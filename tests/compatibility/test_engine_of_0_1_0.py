@@ -53,7 +53,6 @@ def run(folder: Path, *argv: str | Path, **variables: str) -> subprocess.Complet
 SWEEPS = "fails or is_as_it_was"
 
 
-@pytest.mark.wide
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("name", "chosen"),

@@ -33,9 +33,10 @@ class _Addressed(EngineConformance):
     engine = WithADump()
 
 
-@pytest.mark.wide
 @pytest.mark.parametrize("undo_first", [False, True])
-@pytest.mark.parametrize("release", [pytest.param("4866807c", marks=pytest.mark.long), "985aa077"])
+@pytest.mark.parametrize(
+    "release", [pytest.param("4866807c", marks=pytest.mark.long), "985aa077", "a798272d"]
+)
 def test_it_is_finished_or_undone_and_no_row_is_lost(release: str, undo_first: bool) -> None:
     packed = (Path(__file__).parent / release / "galera-journals.jsonl.xz").read_bytes()
     engine, types = _Addressed().addressed(), get_type_hints(galera_busy.Busy)

@@ -18,8 +18,6 @@ from own_machine import NOBODY, Machine
 
 from tests.compatibility.released_files import unpack
 
-pytestmark = pytest.mark.wide
-
 ROWS = "row\n" * 500_000
 ONLY_THE_LAST = ("--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0")
 

@@ -1,6 +1,6 @@
 """Repairs that a release died in: today's code goes by the journal that it had written.
 
-The files were written by 0.1.0 (c10b297, in `journals`), 4866807c and 985aa077, in every act of several
+The files were written by 0.1.0 (c10b297, in `journals`) and the later releases, in every act of several
 repairs of clusters in memory. Each line is what a kill leaves there: the API server's objects, the journal
 among them, and what the members held. "before" is from before the repair.
 """
@@ -37,8 +37,10 @@ FILES = [
     ("vault", "journals/vault"),
     pytest.param("cnpg", "4866807c/cnpg-journals", marks=pytest.mark.long),
     ("vault", "4866807c/vault-journals"),
-    pytest.param("cnpg", "985aa077/cnpg-journals", marks=pytest.mark.wide),
-    pytest.param("vault", "985aa077/vault-journals", marks=pytest.mark.wide),
+    ("cnpg", "985aa077/cnpg-journals"),
+    ("vault", "985aa077/vault-journals"),
+    ("cnpg", "a798272d/cnpg-journals"),
+    ("vault", "a798272d/vault-journals"),
 ]
 
 

@@ -22,8 +22,6 @@ from toy_cli import CLUSTER
 
 from tests.compatibility.released_files import unpack
 
-pytestmark = pytest.mark.wide
-
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 

@@ -19,8 +19,6 @@ import pytest
 
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.wide
-
 STORED = Path(__file__).with_name("repositories")
 WHERE = {
     "cnpg": ("-e", "cnpg", "-n", "db", "-c", "pg"),

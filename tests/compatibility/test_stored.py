@@ -1,10 +1,11 @@
-"""What c8f2157f, 4866807c and 985aa077 have stored is read as it was meant.
+"""What c8f2157f, 4866807c, 985aa077 and a798272d have stored is read as it was meant.
 
 `office.tar.xz` holds the repository after ``hasteward run`` of that commit with `config.toml` (backup,
 verdict, record of the check), and its answers to ``get``; since 4866807c also the state of its jobs and runs.
 `operator.json` holds the objects of the API server. The operator of c8f2157f had looked after the toy cluster
 for two hours, and the second backup failed. The later ones had a DatabaseBackup and two DatabaseRestores.
-In `operator-with-a-gap.json`, a further backup has shrunk.
+In `operator-with-a-gap.json`, a further backup has shrunk. In `operator-with-vanished-backups.json`, the
+repository `far` was emptied. In `operator-with-a-failed-archive.json`, ``verify --method native`` has failed.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ import pytest
 from fast_operator import FastOperator
 from toy_cli import Cli
 
-from hasteward.builtin.operator.policies.kinds import BACKUPS, RESTORES
+from hasteward.builtin.operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES
+from hasteward.builtin.operator.policies.repository import _expected_ids
 from hasteward.builtin.operator.runners.task_records import HistoryLimits, TaskRecords
 from hasteward.cli.main import main
 from hasteward.ports.kubernetes import CONFIG_MAPS
@@ -29,11 +31,11 @@ from hasteward.testing import VirtualClock
 from tests.compatibility.released_files import unpack
 
 HERE = Path(__file__).parent
-since_4866807c = pytest.mark.parametrize("release", ["4866807c", "985aa077"])
+since_4866807c = pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d"])
 pytestmark = pytest.mark.usefixtures("no_settings")
 
 
-@pytest.fixture(params=["c8f2157f", "4866807c", "985aa077"])
+@pytest.fixture(params=["c8f2157f", "4866807c", "985aa077", "a798272d"])
 def release(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
@@ -69,7 +71,12 @@ def test_a_backup_is_listed_with_its_verdict(office: Any, tmp_path: Path) -> Non
 
 
 def test_the_last_check_is_known(office: Any, release: str) -> None:
-    checked = {"c8f2157f": "2026-12-26T23:20", "4866807c": "2026-12-29T08:29", "985aa077": "2026-12-31T03:33"}
+    checked = {
+        "c8f2157f": "2026-12-26T23:20",
+        "4866807c": "2026-12-29T08:29",
+        "985aa077": "2026-12-31T03:33",
+        "a798272d": "2027-01-01T19:40",
+    }
 
     (repository,) = office("get", "repositories")["repositories"]
 
@@ -121,7 +128,6 @@ def test_the_fleet_does_not_call_it_on_time(office: Any) -> None:
     assert cluster["lastVerified"] == cluster["lastProven"] is not None
 
 
-@pytest.mark.wide
 def test_the_jobs_run_again(office: Any) -> None:
     jobs = office("run")["jobs"]
 
@@ -171,15 +177,22 @@ def test_the_tasks_are_known_so_that_none_is_run_twice(operated: Cli) -> None:
     }
 
 
+def upgraded_operator(recorded: Path, start: datetime) -> FastOperator:
+    """Today's operator, five minutes after it has taken over the `recorded` objects."""
+    operator = FastOperator(start=start)
+    objects = json.loads(recorded.read_text())
+    operator.api.objects |= {tuple(key): body for key, body in objects}
+    operator.restart()
+    operator.wait(5)
+    return operator
+
+
 @since_4866807c
 def test_finished_backups_and_restores_are_not_repeated_and_a_planned_one_can_be_confirmed(
     release: str,
 ) -> None:
-    operator = FastOperator(start=datetime(2026, 3, 1, 12, 20, tzinfo=UTC))
-    objects = json.loads((HERE / release / "operator.json").read_text())
-    operator.api.objects |= {tuple(key): body for key, body in objects}
-    operator.restart()
-    operator.wait(5)
+    recorded = HERE / release / "operator.json"
+    operator = upgraded_operator(recorded, datetime(2026, 3, 1, 12, 20, tzinfo=UTC))
 
     found = [*operator.api.list(BACKUPS, "db"), *operator.api.list(RESTORES, "db")]
     phases = {body["metadata"]["name"]: body["status"]["phase"] for body in found}
@@ -194,11 +207,8 @@ def test_finished_backups_and_restores_are_not_repeated_and_a_planned_one_can_be
 
 
 def test_a_gap_that_the_operator_has_published_stays_open_until_it_is_accepted() -> None:
-    operator = FastOperator(start=datetime(2026, 3, 1, 12, 32, tzinfo=UTC))
-    objects = json.loads((HERE / "985aa077" / "operator-with-a-gap.json").read_text())
-    operator.api.objects |= {tuple(key): body for key, body in objects}
-    operator.restart()
-    operator.wait(5)
+    recorded = HERE / "985aa077" / "operator-with-a-gap.json"
+    operator = upgraded_operator(recorded, datetime(2026, 3, 1, 12, 32, tzinfo=UTC))
 
     assert [row.obstacle for row in operator.status().broken] == ["backup.shrunk"]
 
@@ -206,3 +216,35 @@ def test_a_gap_that_the_operator_has_published_stays_open_until_it_is_accepted()
     operator.annotate(accept_gaps=gap["id"])
 
     assert operator.status().reasons == ()
+
+
+def test_vanished_backups_stay_reported_until_the_id_that_the_release_has_printed_is_accepted() -> None:
+    recorded = HERE / "a798272d" / "operator-with-vanished-backups.json"
+    operator = upgraded_operator(recorded, datetime(2026, 3, 1, 13, 12, tzinfo=UTC))
+
+    (reason,) = operator.status().reasons
+    assert (reason.code, reason.repository) == ("backup.vanished", "far")
+
+    operator.annotate(accept_gaps="2675d4db")
+    operator.wait(1)
+
+    assert operator.status().reasons == ()
+
+
+def test_a_failed_test_of_an_archive_stays_reported() -> None:
+    recorded = HERE / "a798272d" / "operator-with-a-failed-archive.json"
+    operator = upgraded_operator(recorded, datetime(2026, 3, 1, 12, 20, tzinfo=UTC))
+
+    (reason,) = operator.status().reasons
+
+    assert (reason.about, reason.code) == ("native-verify", "verify.failed")
+    assert reason.message == "a WAL segment is missing"
+
+
+def test_a_repository_must_keep_the_id_that_the_operator_has_recorded() -> None:
+    recorded = HERE / "a798272d" / "operator.json"
+    operator = upgraded_operator(recorded, datetime(2026, 3, 1, 12, 20, tzinfo=UTC))
+
+    repository = operator.api.get(REPOSITORIES, "", "near")
+
+    assert _expected_ids(repository, "/srv/near") == ("f" * 64,)

@@ -1,4 +1,4 @@
-"""A workstation and a claim's Job understand each other if one of them is of 4866807c or 985aa077.
+"""A workstation and a claim's Job understand each other if one of them is of 4866807c or a later release.
 
 `wire.json` has a release's messages, events, errors, requests on a repository, and all that they hold.
 """
@@ -39,12 +39,12 @@ from tests.compatibility.wire_fields import ALWAYS_SENT, REQUIRED, fields_of
 ROOT = Path(__file__).parents[2]
 RECORDS: dict[str, dict[str, dict[str, str]]] = {
     release: json.loads((Path(__file__).parent / release / "wire.json").read_text())
-    for release in ("4866807c", "985aa077")
+    for release in ("4866807c", "985aa077", "a798272d")
 }
 #: the classes that every release knows
 RELEASED = RECORDS["4866807c"]
 #: each class with the fields of the first release that had it
-FIRST_RELEASED = RECORDS["985aa077"] | RELEASED
+FIRST_RELEASED = RECORDS["a798272d"] | RECORDS["985aa077"] | RELEASED
 #: An old Job refuses a request in which a new field is set, and an old workstation drops it from an event.
 #: Each is here with the reason why the commands of that release work nevertheless.
 ADDED = {
