@@ -28,7 +28,7 @@ ended while its parent is alive and waits for it (`trap : TERM` in each), and th
 the trailer. A wrapped script must do the same: a trap in it and in each subshell with children, or `exec`.
 
 One TERM is not enough: a process that starts later misses it, and so does a new subshell that has not yet
-reset its parent's trap. So the watcher repeats it every second, and a slow cleanup must ignore it.
+reset its parent's trap. So the watcher repeats it before its KILL, late enough to let cleanups finish.
 """
 
 from __future__ import annotations
@@ -190,7 +190,7 @@ def _download_script(*, fed: bool, short: bool, held: bool = False) -> str:
         + r"""(
   trap : TERM
   while read -r w; do :; done <&8
-  for w in 1 2 3 4 5; do kill -TERM 0; sleep 1; done
+  for w in 4 1; do kill -TERM 0; sleep $w; done
   kill -KILL 0
 ) >/dev/null 2>&1 3>&- &
 l=$!
