@@ -139,9 +139,7 @@ def debian(suite: str, tmp_path: Path) -> Iterator[Debian]:
     shutil.rmtree(folder)
 
 
-@pytest.mark.long
-@pytest.mark.sweep(1)
-@pytest.mark.parametrize("suite", ["bookworm", "trixie"])
+@pytest.mark.parametrize("suite", [pytest.param("bookworm", marks=pytest.mark.long), "trixie"])
 def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: Debian) -> None:
     setup, _, rest = PAGE.read_text().partition("\n## ")
     pipx, install, restic, init, timer = (step.command for step in steps(setup))
