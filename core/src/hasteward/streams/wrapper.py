@@ -85,7 +85,7 @@ if LC_ALL=C perl -e 1 >/dev/null 2>&1; then c='env LC_ALL=C PERL5OPT= perl -e' p
 """
 _CHOSEN = """[ "$a" != blake2b-256 ] || d='b2sum -l 256'
 n=; if command -v nice >/dev/null 2>&1; then n='nice -n 5'; fi
-if [ "$m" != 0 ]; then ulimit -v "$m"; fi
+[ "$m" = 0 ] || ulimit -v "$m"
 """
 
 #: After a TERM there is no trailer: nobody reads it, and the write could block forever. If the copy to the
@@ -142,7 +142,7 @@ FED_DESCRIPTOR = "/dev/fd/7"
 
 #: On this machine nothing can be lost on the way, so there is no digest, and nobody has to be watched.
 _LOCAL = r"""a=$1 m=$2; shift 2
-if [ "$m" != 0 ]; then ulimit -v "$m"; fi
+[ "$m" = 0 ] || ulimit -v "$m"
 exec 3>&1 8<&0
 $feed$run
 r=$?
@@ -190,7 +190,7 @@ def _download_script(*, fed: bool, short: bool, held: bool = False) -> str:
         + r"""(
   trap : TERM
   while read -r w; do :; done <&8
-  for w in 4 1; do kill -TERM 0; sleep $w; done
+  kill 0; sleep 4; kill 0; sleep 1
   kill -KILL 0
 ) >/dev/null 2>&1 3>&- &
 l=$!
