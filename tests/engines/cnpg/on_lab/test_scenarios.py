@@ -244,6 +244,7 @@ def test_every_scenario_has_an_expected_outcome() -> None:
 
 #: One scenario for each repair or refusal that otherwise only long tests take on real servers.
 GUARDS = {
+    "claim-lost-operator-down",
     "committed-past-last-checkpoint",
     "diverged-replica-fenced",
     "fenced-primary-freezes-the-operator",

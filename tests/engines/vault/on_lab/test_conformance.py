@@ -11,6 +11,7 @@ import pytest
 import sweeps
 
 from hasteward_lab.conformance import LabConformance, Repair, Site
+from hasteward_lab.conformance.base import Tools
 from hasteward_lab.state import LabError
 
 from tests.engines.vault.support.vault_real import Bao
@@ -105,3 +106,7 @@ class TestVault(LabConformance):
         made.settle()
         made.fill()
         return made
+
+    def test_a_repair_that_is_killed_is_ended_by_the_next_one(self, site: BaoSite, tools: Tools) -> None:
+        """Without the inherited mark `long`, because no other test kills a real repair of Vault."""
+        super().test_a_repair_that_is_killed_is_ended_by_the_next_one(site, tools)
