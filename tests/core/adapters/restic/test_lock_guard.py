@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -94,6 +95,53 @@ def test_a_restic_behind_a_script_is_not_taken_to_have_lost_its_lock(
     remote.launcher = replace(remote.launcher, program=replace(program, path=str(script)))
 
     assert back_up(remote, lambda: None).size == 4
+
+
+def test_where_the_index_cannot_be_repaired_backups_wait_for_a_person(
+    open_at: Callable[..., ResticRepository], location: Path, by_hand: Restic
+) -> None:
+    def append_only(method: str, path: str) -> int:
+        return 403 if method == "DELETE" and not path.startswith("/locks/") else 0
+
+    def lose_locks_and_indexed_data() -> None:
+        by_hand("unlock", "--remove-all")
+        for pack in location.glob("data/*/*"):
+            pack.unlink()
+
+    with serving(location) as store:
+        store.trouble = append_only
+        back_up(open_at(store.location), lambda: None)
+        with pytest.raises(Unproven, match=LOSS):
+            back_up(open_at(store.location), lose_locks_and_indexed_data)
+
+        with pytest.raises(Unproven, match="no backup is made until") as refusal:
+            back_up(open_at(store.location), lambda: None)
+        assert refusal.value.hint.endswith("repair index")
+
+        by_hand("repair", "index")
+        saved = back_up(open_at(store.location), lambda: None)
+
+    assert by_hand("dump", saved.snapshot_id, "dump") == "rows"
+
+
+def test_a_copy_to_a_server_notices_a_loss_before_the_first_look(
+    remote: ResticRepository,
+    open_at: Callable[..., ResticRepository],
+    cheap_repository: Callable[[Path, str], Path],
+    by_hand: Restic,
+    tmp_path: Path,
+) -> None:
+    source = open_at(cheap_repository(tmp_path / "source", PASSWORD))
+    with source.save("dump", TAGS, NOW, stall_seconds=60) as dump:
+        dump.write(os.urandom(10_000_000))
+        original = dump.commit()
+    slow_target = replace(remote.launcher, options=ResticOptions(limit_upload=50))
+    unlock_once = cache(lambda: by_hand("unlock", "--remove-all"))
+
+    with pytest.raises(Unproven, match=LOSS):
+        copy(source.launcher, slow_target, {original.snapshot_id: original.size}, lambda _: unlock_once())
+
+    assert remote.snapshots() == []
 
 
 def save_folder(repository: ResticRepository, folder: Path) -> Saved:

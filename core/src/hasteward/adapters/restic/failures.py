@@ -214,10 +214,7 @@ def _error_from_status(
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
                 hint="a prune needs the repository to itself, so run this again when the other command has"
-                " ended; the lock of a killed command expires after 30 minutes\n"
-                "to remove it sooner, first make sure that every backup, copy and prune of this repository"
-                " has ended, on all hosts and in all containers; then:"
-                f" {restic_command(location, 'unlock', '--remove-all')}",
+                " ended; the lock of a killed command expires after 30 minutes\n" + _unlock_hint(location),
             )
         case code if code == _WRONG_PASSWORD:
             return WrongPassword(
@@ -238,9 +235,19 @@ def _error_from_status(
             code="restic.cache",
         )
     message = f"{doing} failed: {reason or f'restic exited with {outcome.status}'}"
+    if "invalid lock file" in reason:
+        return RunFailed(message, hint=_unlock_hint(location), code="restic.failed")
     if _FULL.search(reason):
         return _storage_full_error(message, location, named)
     return index_missing(message, location, named) or _error_from_message(message, reason, doing)
+
+
+def _unlock_hint(location: str) -> str:
+    command = restic_command(location, "unlock", "--remove-all")
+    return (
+        "to remove the lock now, first make sure that every backup, copy and prune of this repository has"
+        f" ended, on all hosts and in all containers; then: {command}"
+    )
 
 
 def _reason_with_transport_error(outcome: ResticExit) -> str:

@@ -18,10 +18,11 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from hasteward.adapters.restic.location import backend_of, command_for, restic_command
-from hasteward.adapters.restic.locks import LockReader, run_locking
+from hasteward.adapters.restic.location import backend_of
+from hasteward.adapters.restic.lock_loss import clean_up, loss_error, require_sound_index
+from hasteward.adapters.restic.locks import LockReader
 from hasteward.adapters.restic.process import Launcher, ResticProcess
-from hasteward.domain.errors import HastewardError, Unproven
+from hasteward.domain.errors import HastewardError
 
 #: Each look costs a start of restic. This divides the five minutes after which restic renews its lock, and
 #: thereby hides a loss, so that one look comes just before each renewal.
@@ -29,6 +30,8 @@ _LOOK_SECONDS = 20.0
 _LEAD_SECONDS = 3.0
 #: between the moment at which restic removes its own lock, and its exit
 _EXIT_SECONDS = 2.0
+#: what ``copy`` prints only once it has its lock
+_COPYING = re.compile(r"^snapshot [0-9a-f]+ of ", re.MULTILINE)
 #: how ``backup --json`` and ``copy`` name a new snapshot
 _SAVED_SNAPSHOT = re.compile(r'(?:"snapshot_id":"|^snapshot (?=\w+ saved))([0-9a-f]+)', re.MULTILINE)
 
@@ -47,17 +50,21 @@ class LockGuard:
         self._open_blocks = 0
 
     @contextlib.contextmanager
-    def writing(self, launcher: Launcher) -> Iterator[Launcher]:
+    def writing(self, launcher: Launcher, *, is_backup: bool = True) -> Iterator[Launcher]:
         """Yield `launcher` with its processes watched. Call `require_locks` before trusting their results.
 
         After a loss, the outermost of these blocks cleans up, because that needs the repository to itself.
+        If that fails, the next block of a backup tries again before anything is saved.
         """
+        if is_backup and not self._open_blocks:
+            require_sound_index(self._launcher)
         self._open_blocks += 1
         try:
             yield replace(launcher, on_start=self._watch)
         except HastewardError as error:
             if self._open_blocks == 1 and self._without_lock():
-                raise self._clean_up() from error
+                output = "\n".join(process.output_without_lock for process in self._without_lock())
+                raise clean_up(self._launcher, _SAVED_SNAPSHOT.findall(output)) from error
             raise
         finally:
             self._open_blocks -= 1
@@ -77,7 +84,7 @@ class LockGuard:
     def require_locks(self) -> None:
         """Raise Unproven if a process is known to have lost its lock."""
         if self._without_lock():
-            raise _loss_error()
+            raise loss_error()
 
     def _without_lock(self) -> list[ResticProcess]:
         return [process for process in self._processes if process.has_lost_lock]
@@ -92,6 +99,8 @@ class LockGuard:
         while not process.wait_gone(_LOOK_SECONDS - (time.monotonic() - origin) % _LOOK_SECONDS):
             # If the server is away, the watched restic reports that itself.
             with contextlib.suppress(HastewardError, OSError):
+                if _COPYING.search(process.stdout_end()):
+                    self.note_locked(process)
                 self._look([process])
 
     def _look(self, processes: Sequence[ResticProcess]) -> None:
@@ -119,46 +128,3 @@ class LockGuard:
                 if process := wanted.pop(os.getpgid(lock.pid), None):
                     self.note_locked(process)
         return set(wanted.values())
-
-    def _clean_up(self) -> Unproven:
-        """Remove what was saved without a lock, and correct the index. Return the error for the run."""
-        launcher = self._launcher
-        output = "\n".join(process.output_without_lock for process in self._without_lock())
-        snapshots = _SAVED_SNAPSHOT.findall(output)
-        error = _loss_error()
-        remaining_steps = []
-        if snapshots and (obstacle := discard_snapshots(launcher, snapshots)):
-            error.message += f"; what it saved could not be removed and must not be used: {obstacle}"
-            remaining_steps.append(restic_command(launcher.location, "forget", *snapshots))
-        try:
-            run_locking(launcher, ["repair", "index"], doing="repairing the index")
-        except HastewardError as repair_error:
-            error.message += f"; new backups may lack data until the index is repaired: {repair_error}"
-            remaining_steps.append(restic_command(launcher.location, "repair", "index"))
-        if remaining_steps:
-            remaining_steps.append(command_for(launcher.location, launcher.named, "check"))
-            error.hint = "\n".join(remaining_steps)
-        return error
-
-
-def discard_snapshots(launcher: Launcher, snapshots: Sequence[str]) -> str:
-    """Remove snapshots that must not pass for backups. Return "", or else why they are still there."""
-    try:
-        run_locking(launcher, ["forget", "--json", *snapshots], doing="forgetting an incomplete snapshot")
-        # an older restic reports success even if an append-only server has refused
-        listing = launcher.run(["list", "snapshots", "--no-lock"], doing="listing the snapshots")
-    except HastewardError as error:
-        return error.message
-    if any(listed.startswith(tuple(snapshots)) for listed in listing.decode().split()):
-        return "the repository still lists it"
-    return ""
-
-
-def _loss_error() -> Unproven:
-    return Unproven(
-        "another program removed this run's lock from the repository, so a prune may have deleted the data"
-        " that the run was saving",
-        hint="stop whatever runs `restic unlock` on this repository, as hasteward before 0.2.2 does; then run"
-        " the same command again",
-        code="proof.lock",
-    )

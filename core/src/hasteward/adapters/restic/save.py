@@ -24,10 +24,11 @@ from functools import partial
 
 from hasteward.adapters.restic import locks
 from hasteward.adapters.restic.failures import ResticExit
-from hasteward.adapters.restic.lock_guard import LockGuard, discard_snapshots
+from hasteward.adapters.restic.lock_guard import LockGuard
+from hasteward.adapters.restic.lock_loss import discard_snapshots
 from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, enlarge_pipe
 from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, Unproven
-from hasteward.domain.snapshots.listing import HOST, SnapshotTags, SnapshotType
+from hasteward.domain.snapshots.listing import HOST, METADATA_TYPES, SnapshotTags, SnapshotType
 from hasteward.ports.repository import Saved
 
 # /dev/fd/N and not <&N, because dash refuses descriptors above 9. echo runs in a subshell, so that the
@@ -312,14 +313,17 @@ def saving(
     The snapshots of one backup share a `guard`, so that none is saved if another has lost its lock.
     """
     guard = guard or LockGuard(launcher)
-    with guard.writing(launcher) as watched:
+    is_manifest = tags.type == SnapshotType.MANIFEST
+    # A check must be able to record the damage that holds backups back.
+    is_backup = is_manifest or tags.type not in METADATA_TYPES
+    with guard.writing(launcher, is_backup=is_backup) as watched:
         stream = ResticSaveStream(
             launcher,
             lambda: _start(watched, path, tags, time),
             path=path,
             stall_seconds=stall_seconds,
             guard=guard,
-            is_manifest=tags.type == SnapshotType.MANIFEST,
+            is_manifest=is_manifest,
         )
         try:
             yield stream
