@@ -52,6 +52,7 @@ except InvalidInput as error:
 """
 
 
+@pytest.mark.always
 def test_no_engine_is_named_in_core(sources: Sources) -> None:
     pattern = re.compile("|".join(NAMES), re.IGNORECASE)
     offenders = [

@@ -45,6 +45,7 @@ def test_the_rising_number_comes_round_to_every_shard() -> None:
         (0.01, 60, set(), "1"),
         (None, None, set(), "1"),
         (0.01, 0, {"full_setup"}, ALWAYS),
+        (0.01, 0, {"skipif"}, ALWAYS),
         (60, 0, {"smoke"}, QUICK),
         (60, 0, {"always"}, ALWAYS),
         (0.01, 0, {"long", "smoke"}, WEEKLY),

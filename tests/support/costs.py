@@ -26,11 +26,13 @@ UNPLACED = "new"
 #: Seconds are those of one of four workers on two cores, as `make` runs them.
 WORKERS = 4
 #: the most that a test of the part may cost, and the most that its shared fixtures may cost
-CHEAP_SECONDS = {QUICK: (1.0, 3.0), ALWAYS: (3.0, 5.0)}
+CHEAP_SECONDS = {QUICK: (1.0, 3.0), ALWAYS: (6.0, 5.0)}
 BUDGET_MINUTES = {QUICK: 5.5, ALWAYS: 8.0}
 SHARD_MINUTES = 15.0
 #: A shard takes no new tests beyond this, so that its tests can stay if they become a little slower.
 _FULL_MINUTES = 14.0
+#: `make test` installs few programs. If it skipped a test for that reason, nothing would run that test.
+_MAY_NEED_FULL_SETUP = frozenset({"full_setup", "servers", "skipif"})
 
 
 @dataclass(frozen=True)
@@ -128,7 +130,7 @@ def _part_by_rule(cost: Cost, marks: set[str]) -> str:
         return QUICK
     if cost.part.isdigit() and "always" not in marks:
         return cost.part
-    if _is_cheap(cost, QUICK) and "full_setup" not in marks:
+    if _is_cheap(cost, QUICK) and marks.isdisjoint(_MAY_NEED_FULL_SETUP):
         return QUICK
     if _is_cheap(cost, ALWAYS) or "always" in marks:
         return ALWAYS

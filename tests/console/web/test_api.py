@@ -28,6 +28,8 @@ from tests.console.support.running_console import (
     tokens,
 )
 
+pytestmark = pytest.mark.full_setup
+
 PAGE = Path(__file__).parents[3] / "docs/operate/console.md"
 
 

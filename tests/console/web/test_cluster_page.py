@@ -95,6 +95,7 @@ def test_clicks_cancel_a_scheduled_run_accept_a_gap_and_discard_kept_data(machin
         assert len(machine.hasteward("run", "--failed", "--dry-run")["jobs"]) == 1
 
 
+@pytest.mark.full_setup
 def test_a_reason_that_is_of_no_cluster_is_shown(machine: Machine) -> None:
     with (machine.folder / "config.toml").open("a") as file:
         file.write(f'[repositories.lost]\nbackups_path = "{machine.folder}/lost"\n')

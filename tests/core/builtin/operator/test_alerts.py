@@ -106,6 +106,7 @@ def case(alert: str) -> Iterator[dict[str, Any]]:
     }
 
 
+@pytest.mark.full_setup
 def test_every_alert_fires_in_time_and_not_earlier(promtool: str, tmp_path: Path) -> None:
     assert set(RULES) == set(CASES)
     tests = [each for alert in RULES for each in case(alert)]
@@ -126,6 +127,7 @@ def expressions() -> list[str]:
     return [re.sub(r"\$__rate_interval", "5m", re.sub(r"\$(namespace|engine)", ".*", each)) for each in asked]
 
 
+@pytest.mark.full_setup
 def test_the_expressions_of_the_dashboard_are_valid(promtool: str, tmp_path: Path) -> None:
     rules = [{"record": f"r:{number}", "expr": each} for number, each in enumerate(expressions())]
     path = tmp_path / "rules.yaml"

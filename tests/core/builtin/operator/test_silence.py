@@ -166,6 +166,7 @@ def cell(name: str, kind: TaskKind) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", OBSTACLES)
+@pytest.mark.full_setup
 def test_an_obstacle_shows_also_after_a_restart(name: str, tmp_path: Path) -> None:
     """The kinds of task take turns."""
     kinds = [kind for kind in POLICY if (name, kind) not in NOT_APPLICABLE]
@@ -240,6 +241,7 @@ ON_PURPOSE: dict[str, Callable[[FastOperator], object]] = {
 
 
 @pytest.mark.parametrize("name", ON_PURPOSE)
+@pytest.mark.full_setup
 def test_protection_that_is_ended_on_purpose_ends_its_alarms(name: str, tmp_path: Path) -> None:
     site = FastOperator(**ALL)
     site.fate = lambda kind, _job: Fate() if kind is TaskKind.STATS else Fate(1, ExitCode.FAILED)

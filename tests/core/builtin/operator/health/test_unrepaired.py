@@ -65,6 +65,7 @@ def killed_by_its_probe() -> TriageReport:
         (lambda: report(CLUSTER, seen(STREAM, CUT_OFF)), UNHEALTHY, "pg-1 does not stream from origin"),
     ],
 )
+@pytest.mark.full_setup
 def test_one_alert_fires_until_the_fault_ends_and_no_repair_starts(
     fault: Callable[[], TriageReport], alert: str, said: str, tmp_path: Path
 ) -> None:
@@ -79,6 +80,7 @@ def test_one_alert_fires_until_the_fault_ends_and_no_repair_starts(
     promtool(tmp_path, [alerts(said, operator.scrapes, expected)])
 
 
+@pytest.mark.full_setup
 def test_a_diverged_replica_in_a_crash_loop_fires_an_alert(tmp_path: Path) -> None:
     operator = watching([killed_by_its_probe(), staged(ERRANT).triage()] * 16)
 

@@ -161,6 +161,7 @@ def test_vanished_backups_are_replaced_and_stay_reported_until_that_is_accepted(
     assert "backup.vanished" in reasons(site)
 
 
+@pytest.mark.full_setup
 def test_a_loss_just_before_a_scheduled_backup_is_told_everywhere(tmp_path: Path, mailbox: Mailbox) -> None:
     (tmp_path / "notify").write_text(mailbox.url)
     site = Site(notify=tmp_path, backupSchedule="10 * * * *")
