@@ -15,6 +15,7 @@ from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
 from hasteward.kit.repair.journal import create_journal
 from hasteward.pipelines.repair.run import repair
+from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import fence
 
@@ -79,6 +80,28 @@ def test_after_ctrl_c_at_any_call_the_cluster_is_healed_unchanged_or_resumable(c
         run(world, cluster)
         assert state(world) == ([], [], "box-9", False), k
     assert resumed > 5
+
+
+@pytest.mark.parametrize("interrupted_write", [1, 2, 3])
+def test_ctrl_c_before_the_answer_to_a_write_of_the_journal_does_not_stop_the_undo(
+    cluster: Any, interrupted_write: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = sick()
+    store = world.kubernetes.replace
+    writes = itertools.count(1)
+
+    def store_without_answer(_api: Any, resource: Any, *arguments: Any) -> Any:
+        stored = store(resource, *arguments)
+        if resource == CONFIG_MAPS and next(writes) == interrupted_write:
+            raise KeyboardInterrupt
+        return stored
+
+    monkeypatch.setattr(type(world.kubernetes), "replace", store_without_answer)
+
+    with pytest.raises(KeyboardInterrupt):
+        run(world, cluster)
+
+    assert state(world) == (["box-2", "box-3"], [], "box-9", False)
 
 
 def test_approving_the_repair_but_not_the_pending_acts_leaves_them_in_the_journal(cluster: Any) -> None:

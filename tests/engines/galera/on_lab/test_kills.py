@@ -105,7 +105,7 @@ def test_a_signal_before_the_point_of_no_return_undoes_everything(tmp_path: Path
             process = site.tool.start("repair", *site.where, "--yes", "-i", "2", "--force", "--no-escrow")
             next(line for line in process.stderr or () if line.startswith("heal: read the position"))
             process.send_signal(signal.SIGTERM)
-            said = process.communicate(timeout=120)
+            said = "".join(process.communicate(timeout=120))
 
         assert process.returncode == 130, said
         site.is_well(ledger)

@@ -135,6 +135,12 @@ def _decode(cluster: ClusterRef, body: Json) -> tuple[Record, ...]:
     return records
 
 
+def _content(body: Json) -> Json:
+    """Return what a run writes to the journal's ConfigMap. Another run first adds its own id."""
+    annotations = body["metadata"].get("annotations") or {}
+    return {"data": body.get("data"), "run": annotations.get(_RESUMED_BY)}
+
+
 class StoredJournal:
     """The journal in the cluster. `records` holds one record for each treatment, in order; never empty."""
 
@@ -144,6 +150,8 @@ class StoredJournal:
         self._context = context
         self._cluster = cluster
         self._body = body
+        #: the content of writes that got no answer, and may or may not have been stored
+        self._unanswered: list[Json] = []
         self.records = records
 
     @property
@@ -194,14 +202,30 @@ class StoredJournal:
     def _write(self, body: Json) -> None:
         """Replace the ConfigMap. Raise Refused if another run has changed or deleted it since it was read."""
         name = journal_name(self._cluster)
+        self._unanswered.append(_content(body))
         try:
-            self._body = self._context.kubernetes.replace(CONFIG_MAPS, self._cluster.namespace, name, body)
+            self._body = self._replace(body)
         except (ApiConflict, ApiNotFound) as error:
             raise Refused(
                 f"the journal {name} was changed by another run; stopping here",
                 hint=f"kubectl get configmap {name} -n {self._cluster.namespace} -o yaml",
                 code="journal.changed",
             ) from error
+        self._unanswered.clear()
+
+    def _replace(self, body: Json) -> Json:
+        """Replace the ConfigMap, also if Ctrl-C or a lost connection has hidden an earlier write of ours."""
+        kubernetes = self._context.kubernetes
+        namespace = self._cluster.namespace
+        name = journal_name(self._cluster)
+        try:
+            return kubernetes.replace(CONFIG_MAPS, namespace, name, body)
+        except ApiConflict:
+            stored = kubernetes.get(CONFIG_MAPS, namespace, name)
+            if _content(stored) not in self._unanswered:
+                raise
+        metadata = body["metadata"] | {"resourceVersion": stored["metadata"]["resourceVersion"]}
+        return kubernetes.replace(CONFIG_MAPS, namespace, name, body | {"metadata": metadata})
 
     def remove(self) -> None:
         """Delete the journal: the run has ended."""
