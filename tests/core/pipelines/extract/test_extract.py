@@ -317,6 +317,7 @@ def test_a_dump_of_a_capture_that_fails_or_is_killed_is_not_there() -> None:
     assert len(attempts) > 100
 
 
+@pytest.mark.always
 def test_a_restore_of_a_capture_that_fails_or_is_killed_leaves_the_old_or_the_new() -> None:
     wrong: list[str] = []
     for each in everything(with_capture, restored):

@@ -361,6 +361,7 @@ def everything() -> Iterator[tuple[TriageReport, RepairRequest]]:
                 yield known, RepairRequest(instance, force=force, escrow=escrow, discard_branch=discard)
 
 
+@pytest.mark.always
 def test_in_every_state_the_newest_is_safe_and_commits_are_captured_or_given_up_by_name() -> None:
     checked = 0
     for known, request in everything():

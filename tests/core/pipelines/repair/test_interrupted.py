@@ -62,6 +62,7 @@ def interrupted(cluster: Any, k: int) -> tuple[Any, bool, bool]:
     return world, arrived, False
 
 
+@pytest.mark.always
 def test_after_ctrl_c_at_any_call_the_cluster_is_healed_unchanged_or_resumable(cluster: Any) -> None:
     resumed = 0
     for k in itertools.count():

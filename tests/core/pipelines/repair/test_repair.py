@@ -309,6 +309,7 @@ def _end_by(world: Any, cluster: Any, hint: str) -> None:
 
 
 @pytest.mark.parametrize("command", ["undo", "repair"])
+@pytest.mark.always
 def test_killed_at_every_call_the_next_command_ends_it(
     fresh_world: Any, cluster: Any, killed: Any, command: str
 ) -> None:

@@ -69,6 +69,7 @@ def test_acts_that_wait_for_the_other_member_run_at_the_end(cluster: Any) -> Non
     assert "postponed: tidy up on box-2 (box-3 is not well)" in warned
 
 
+@pytest.mark.always
 def test_a_call_that_fails_between_two_members_leaves_a_journal_and_names_what_ends_it(cluster: Any) -> None:
     """The first member is repaired and the second is not; `repair` continues from there."""
     between = 0
@@ -95,6 +96,7 @@ def test_a_call_that_fails_between_two_members_leaves_a_journal_and_names_what_e
 
 
 @pytest.mark.parametrize("asked", [None, 2, 3], ids=["all", "the first", "the second"])
+@pytest.mark.always
 def test_killed_at_every_call_the_next_repair_ends_it(cluster: Any, killed: Any, asked: int | None) -> None:
     for k in itertools.count():
         world = sick()

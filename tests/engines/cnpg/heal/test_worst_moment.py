@@ -45,6 +45,7 @@ UNTOUCHED = {FENCED_INSTANCES: '["pg-9"]'}
     ],
     ids=str,
 )
+@pytest.mark.always
 def test_a_repair_goes_by_the_cluster_as_it_is_now(repair: str, point: Point, said: str) -> None:
     walk = play(partial(broken, repair), point)
 

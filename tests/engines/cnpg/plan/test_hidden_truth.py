@@ -278,6 +278,7 @@ def reached(steps: int) -> Iterator[World]:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.always
 def test_every_state_that_four_steps_lead_to_is_judged_as_it_is_and_loses_nothing() -> None:
     """Exhaustive rather than random, with full evidence and a forced repair."""
     looks = [

@@ -318,6 +318,7 @@ def test_two_histories_that_show_once_all_are_stopped_are_named_and_stay_stopped
     assert not world.unfinished
 
 
+@pytest.mark.always
 def test_a_stop_that_is_killed_anywhere_is_ended_by_the_next_repair() -> None:
     wrong = []
     for each in kills(lambda: galera_start.make("waiting")[1], repair_now, 40):

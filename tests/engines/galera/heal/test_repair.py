@@ -191,6 +191,7 @@ def test_a_member_that_does_not_come_back_keeps_its_old_data_and_the_command_is_
 
 
 @pytest.mark.parametrize("restarted", [False, True])
+@pytest.mark.always
 def test_a_transfer_may_take_hours_unless_it_begins_again_and_again(restarted: bool) -> None:
     truth, world = galera_heal.make("crashing")
     begun = world.clock.monotonic()
