@@ -32,6 +32,7 @@ def behind(keeper: Any, tmp_path: Path, script: str) -> None:
     keeper.repository.launcher = replace(launcher, program=replace(launcher.program, path=str(file)))
 
 
+@pytest.mark.always
 def test_a_directory_is_saved_file_by_file_and_comes_back(
     walked: Any, site: Path, by_hand: Callable[..., str]
 ) -> None:
@@ -65,6 +66,7 @@ def test_a_directory_is_saved_file_by_file_and_comes_back(
     )
 
 
+@pytest.mark.always
 def test_trees_and_streams_are_one_series_and_either_is_restored_anywhere(walked: Any, site: Path) -> None:
     here, link = walked.via, site.with_name("link")
     link.symlink_to(site)
