@@ -17,7 +17,6 @@ import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import quote, unquote
 
 from hasteward.adapters.files import try_lock
 from hasteward.adapters.restic.environment import lock_folder
@@ -56,8 +55,8 @@ class HolderRecord:
 
     def identify(self, pid: int) -> None:
         """Add the process id and the host name, which restic writes into its lock."""
-        name = f"{self._path.name},{pid},{quote(socket.gethostname(), safe='')}"
-        with contextlib.suppress(OSError):
+        name = f"{self._path.name},{pid},{socket.gethostname()}"
+        with contextlib.suppress(OSError, ValueError):  # a host name may be no valid file name
             self._path = self._path.rename(self._path.with_name(name))
 
     def renew(self) -> None:
@@ -122,11 +121,11 @@ def _folder(environment: Mapping[str, str]) -> Path:
 
 
 def _read(record: Path) -> Holder:
-    _, started, pid, hostname = record.name.split(",")
+    _, started, pid, hostname = record.name.split(",", 3)
     with record.open("rb") as file:
         is_running = not try_lock(file, shared=True)
         last_seen = os.fstat(file.fileno()).st_mtime
-    return Holder(record, unquote(hostname), int(pid), float(started), last_seen, is_running)
+    return Holder(record, hostname, int(pid), float(started), last_seen, is_running)
 
 
 def _remove_expired(folder: Path) -> None:
