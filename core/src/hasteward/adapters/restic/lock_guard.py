@@ -12,7 +12,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import socket
 import threading
 import time
 from collections.abc import Iterator, Sequence
@@ -43,7 +42,7 @@ class LockGuard:
         self._launcher = launcher
         self._is_remote = bool(backend_of(launcher.location))
         self._locks = LockReader(launcher)
-        self._hostname = socket.gethostname()
+        self._hostname = os.uname().nodename
         self._processes: list[ResticProcess] = []
         #: the processes that are known to have taken their lock
         self._holders: set[ResticProcess] = set()
@@ -121,7 +120,7 @@ class LockGuard:
             if not wanted:
                 break
             lock = self._locks.read(name)
-            if lock is None or lock.hostname not in {self._hostname, socket.gethostname()}:
+            if lock is None or lock.hostname not in {self._hostname, os.uname().nodename}:
                 continue
             # by process group, because the program may be a script that starts restic
             with contextlib.suppress(ProcessLookupError):

@@ -12,7 +12,6 @@ from __future__ import annotations
 import contextlib
 import os
 import secrets
-import socket
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -55,7 +54,7 @@ class HolderRecord:
 
     def identify(self, pid: int) -> None:
         """Add the process id and the host name, which restic writes into its lock."""
-        name = f"{self._path.name},{pid},{socket.gethostname()}"
+        name = f"{self._path.name},{pid},{os.uname().nodename}"
         with contextlib.suppress(OSError, ValueError):  # a host name may be no valid file name
             self._path = self._path.rename(self._path.with_name(name))
 

@@ -11,7 +11,6 @@ import contextlib
 import os
 import random
 import re
-import socket
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -126,7 +125,7 @@ def _is_stale_for_restic(lock: Lock) -> bool:
     """
     if lock.has_expired(time.time()):
         return True
-    if lock.hostname != socket.gethostname():
+    if lock.hostname != os.uname().nodename:
         return False
     try:
         os.kill(lock.pid, 0)
