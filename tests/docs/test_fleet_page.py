@@ -99,7 +99,7 @@ def test_the_page_runs_and_no_secret_is_left_or_shown(
         config = block("toml").replace("https://backups.example.org", server)
         (home / ".config" / "hasteward" / "config.toml").write_text(config)
         statuses, said = run_in_shell(
-            [*(one.command for one in found), *then], home, desk, interpreter="bash"
+            [*(step.command for step in found), *then], home, desk, interpreter="bash"
         )
 
     assert statuses == [*(one.status for one in found), 0, 0, 0], "".join(said)

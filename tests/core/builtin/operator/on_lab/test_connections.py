@@ -258,7 +258,7 @@ def test_replicas_have_one_leader_after_failures_and_restarts(lab: Lab) -> None:
     def next_leader(former: LeaderElection | None = None) -> LeaderElection:
         while not led or (former and led[-1] == former.identity):
             watch(0.05)
-        return next(one for one in replicas if one.identity == led[-1])
+        return next(replica for replica in replicas if replica.identity == led[-1])
 
     watch(0.5)
     first = next_leader()
@@ -268,7 +268,7 @@ def test_replicas_have_one_leader_after_failures_and_restarts(lab: Lab) -> None:
     next_leader(first)
     lab.restart_api(0.5)
     watch(3)
-    lab.wait(lambda: any(one.leading() for one in replicas))
+    lab.wait(lambda: any(replica.leading() for replica in replicas))
     watch(0.05)
     third = next_leader()
     third.stop()
