@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from concurrent.futures import ThreadPoolExecutor
 from typing import ClassVar
 
 import pytest
@@ -51,3 +53,15 @@ class TestToyOnAHost(ViaConformance):
 
     def world(self, state: str = HEALTHY) -> ToyWorld:
         return ToyWorld(state).on_a_host()
+
+
+def test_after_the_test_of_info_two_threads_can_set_their_tracers_at_once() -> None:
+    def set_tracers() -> None:
+        for _ in range(100_000):
+            sys.settrace(None)
+
+    TestToy().test_info_is_the_same_every_time_and_touches_nothing()
+    with ThreadPoolExecutor() as pool:
+        threads = [pool.submit(set_tracers), pool.submit(set_tracers)]
+
+    assert [thread.exception() for thread in threads] == [None, None]

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-import functools
+import operator
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from hasteward.domain.capability import OCCASIONAL, Capability, Supported, Unsupported
@@ -14,24 +16,23 @@ from hasteward.testing.conformance.base import Conformance
 _IO_EVENTS = ("open", "os.", "socket.", "subprocess.", "shutil.", "urllib.", "import")
 
 
-class _IoRecorder:
-    """Records file, network and process operations of Python while `on` is True."""
+@contextmanager
+def _recorded_io() -> Iterator[list[str]]:
+    """Yield the list of the file, network and process operations that Python makes during the block."""
+    events: list[str] = []
 
-    def __init__(self) -> None:
-        self.on = False
-        self.seen: list[str] = []
-        sys.addaudithook(self._record)
+    class AuditHook:
+        def __call__(self, event: str, _arguments: tuple[Any, ...]) -> None:
+            if event.startswith(_IO_EVENTS):
+                events.append(event)
 
-    def _record(self, event: str, _arguments: tuple[Any, ...]) -> None:
-        """Record a Python audit event if recording is on and the event is a kind of I/O."""
-        if self.on and event.startswith(_IO_EVENTS):
-            self.seen.append(event)
-
-
-@functools.cache
-def _io_recorder() -> _IoRecorder:
-    """Return the only recorder. It is shared because an audit hook cannot be removed."""
-    return _IoRecorder()
+    sys.addaudithook(AuditHook())
+    try:
+        yield events
+    finally:
+        # An audit hook cannot be removed, so it becomes a built-in function without effect. In Python 3.11,
+        # a hook in Python makes threads fail that start at the same time under a tracer, such as coverage.
+        AuditHook.__call__ = operator.is_  # type: ignore[assignment,method-assign]  # see above
 
 
 class InfoConformance(Conformance):
@@ -53,14 +54,11 @@ class InfoConformance(Conformance):
     def test_info_is_the_same_every_time_and_touches_nothing(self) -> None:
         """`info` is constant and does no I/O, because every command calls it, even without a cluster."""
         first = self.engine.info()
-        recorder = _io_recorder()
-        recorder.seen.clear()
-        recorder.on = True
-        second = self.engine.info()
-        recorder.on = False
+        with _recorded_io() as events:
+            second = self.engine.info()
 
         assert first == second
-        assert recorder.seen == []
+        assert events == []
 
     def test_what_it_cannot_do_it_says_in_words(self) -> None:
         """A capability that is declared as unsupported has a reason, and no hook lacks its `hookimpl`."""
