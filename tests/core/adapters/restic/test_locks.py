@@ -17,7 +17,7 @@ from real_restic import PASSWORD
 from hasteward.adapters.restic.lock_holders import Holder
 from hasteward.adapters.restic.locks import Lock, are_dead, remove_stale, run_locking
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.errors import RepositoryLocked
+from hasteward.domain.errors import RepositoryLocked, RunFailed
 
 LOCK = Lock("db1", 15, renewed=1010)
 KILLED = Holder(Path("record"), "db1", 15, started=1000, last_seen=1060, is_running=False)
@@ -136,10 +136,12 @@ def test_a_killed_container_with_our_state_folder_blocks_no_prune(
 ) -> None:
     kill(backup_in_container(hostname))
     assert len(locks_in(location)) == 1
+    waits: list[str] = []
+    repository.launcher.retries.on_lock_wait = waits.append
 
     run_locking(repository.launcher, ["prune"], doing="pruning")
 
-    assert (locks_in(location), records()) == (set(), [])
+    assert (locks_in(location), records(), waits) == (set(), [], [])
 
 
 def test_a_dead_lock_beside_a_live_one_is_removed_after_the_live_one_has_gone(
@@ -182,3 +184,17 @@ def test_the_empty_file_of_an_interrupted_lock_does_not_keep_a_dead_lock(
     remove_stale(repository.launcher)
 
     assert locks_in(location) == {empty_lock}
+
+
+def test_a_damaged_lock_is_left_to_a_person_whose_command_is_printed(
+    repository: ResticRepository, location: Path
+) -> None:
+    (location / "locks" / ("0" * 64)).write_bytes(b"damaged" * 20)
+
+    # restic tries to read it for 35 seconds
+    with pytest.raises(RunFailed) as refusal:
+        run_locking(replace(repository.launcher, patience=120), ["prune"], doing="pruning")
+
+    command = refusal.value.hint.partition("then: ")[2]
+    subprocess.run(["sh", "-c", command], env=os.environ | {"RESTIC_PASSWORD": PASSWORD}, check=True)
+    assert locks_in(location) == set()

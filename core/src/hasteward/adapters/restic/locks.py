@@ -89,8 +89,8 @@ def are_dead(locks: Sequence[Lock], holders: Sequence[Holder], now: float) -> bo
     return True
 
 
-def remove_stale(launcher: Launcher) -> None:
-    """Remove the repository's locks if all of their holders are known to be dead.
+def remove_stale(launcher: Launcher) -> bool:
+    """Remove the repository's locks if all of their holders are known to be dead. Return whether it did.
 
     Restic cannot remove a single lock. Nor would that help, since a prune waits for the live locks anyway.
     """
@@ -104,18 +104,19 @@ def remove_stale(launcher: Launcher) -> None:
             if lock := reader.read(name):
                 locks.append(lock)
             if not are_dead(locks, holders, time.time()):
-                return
+                return False
         # Reading takes time, in which a lock may have been taken or renewed.
         if not locks or set(reader.names()) != set(names):
-            return
+            return False
         if all(map(_is_stale_for_restic, locks)):
             _unlock(launcher, expected=len(locks))
         elif len(locks) == len(names):
             # A new container has another host name, or has given the process id to something else.
             _unlock(launcher, "--remove-all", expected=len(locks))
         else:
-            return
+            return False
         _remove_records(holders, locks)
+    return True
 
 
 def _is_stale_for_restic(lock: Lock) -> bool:
@@ -171,11 +172,11 @@ def run_locking(
             seconds_left = deadline - time.monotonic()
             if seconds_left <= 0:
                 raise
-            if not is_waiting:
+            # each time, because a dead lock stays for as long as there is a live one
+            is_unlocked = remove_stale(launcher)
+            if not is_unlocked and not is_waiting:
                 launcher.retries.on_lock_wait(f"waiting for up to {seconds_left:.0f} s: {error.message}")
                 is_waiting = True
-        # each time, because a dead lock stays for as long as there is a live one
-        remove_stale(launcher)
         if recheck is None:
             retry_flags = ["--retry-lock", "5s"]
         else:
