@@ -5,6 +5,8 @@ from __future__ import annotations
 import ast
 from collections import defaultdict
 
+import pytest
+
 #: Both classes were released under the name, so neither can give it up.
 PUBLIC = {
     "Answer": ["cli/command.py", "kit/processes/answers.py"],  # the first as hasteward.cli.verb.Answer
@@ -16,6 +18,7 @@ PUBLIC = {
 }
 
 
+@pytest.mark.always
 def test_only_public_classes_share_a_name(sources: list[tuple[str, str, ast.Module]]) -> None:
     places = defaultdict(list)
     for place, _text, tree in sources:

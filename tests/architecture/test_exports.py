@@ -16,6 +16,7 @@ pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all 
 Sources = list[tuple[str, str, ast.Module]]
 
 
+@pytest.mark.always
 def test_an_export_named_like_a_module_comes_from_that_module(
     sources: Sources,
 ) -> None:
@@ -43,6 +44,7 @@ def test_the_test_kit_has_the_conformance_classes_of_the_manual(root: Path) -> N
     assert {getattr(testing, name).__name__ for name in testing.__all__ if "Conformance" in name} == listed
 
 
+@pytest.mark.always
 def test_the_front_has_every_request_that_is_made_of_public_values(sources: Sources) -> None:
     requests = {
         node.name

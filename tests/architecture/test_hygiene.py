@@ -75,6 +75,7 @@ def test_every_rule_that_is_off_says_why(root: Path) -> None:
     assert offenders == []
 
 
+@pytest.mark.always
 def test_every_suppression_in_the_code_says_why(sources: Sources) -> None:
     offenders = [
         f"{place}:{number}: {line.strip()}"

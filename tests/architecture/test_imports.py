@@ -53,6 +53,7 @@ def top(name: str) -> str:
     return name.partition(".")[0]
 
 
+@pytest.mark.always
 def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, set[str]], root: Path) -> None:
     # several distributions share the name `backports`, and ours is not installed on every Python
     providers = {**packages_distributions(), "backports": ["backports.zstd"]}
@@ -66,6 +67,7 @@ def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, s
         assert imported == {canonicalize_name(Requirement(line).name) for line in required}, folder
 
 
+@pytest.mark.always
 def test_libraries_are_imported_by_their_public_names(imports: dict[str, set[str]]) -> None:
     names = {name for names in imports.values() for name in names if not name.startswith("hasteward")}
 
@@ -79,6 +81,7 @@ def test_libraries_are_imported_by_their_public_names(imports: dict[str, set[str
 
 
 @pytest.mark.parametrize("lab", [False, True], ids=["product", "lab"])
+@pytest.mark.always
 def test_no_modules_import_each_other(sources: Sources, lab: bool) -> None:
     """Imports in functions count, and in the product those for type checkers. Unlike the contract `acyclic`,
     this also sees a circle through the `__init__` of a package.

@@ -39,6 +39,7 @@ FLAGS, KEYS = of_all_releases("flags"), of_all_releases("keys")
 
 
 @pytest.mark.parametrize("command", FLAGS)
+@pytest.mark.always
 def test_a_command_takes_its_flags(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     """The parser rejects an unknown flag, or a value too many, before it acts on ``--help``."""
     flags = [f"{flag}x" if flag.endswith("=") else flag for flag in FLAGS[command]]
@@ -121,6 +122,7 @@ def broken(before: set[str], today: set[str], *, sent: str) -> set[str]:
 
 
 @pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d"])
+@pytest.mark.always
 def test_the_console_has_its_pages_and_its_api_has_only_grown(release: str) -> None:
     def offered(console: Any) -> Iterator[str]:
         yield from console["pages"]

@@ -93,6 +93,7 @@ def problem(words: list[str]) -> str:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.always
 def test_every_command_of_a_page_is_understood(page: Path, capsys: pytest.CaptureFixture[str]) -> None:
     lines = [line for line in shown(page) if line.strip()]
     spoken = [line for line in INLINE.findall(page.read_text(encoding="utf-8")) if line not in SPOKEN]

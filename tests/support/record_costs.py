@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import io
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import redirect_stdout
 from dataclasses import replace
 from pathlib import Path
 
@@ -91,7 +93,10 @@ def main() -> int:
     arguments = parser.parse_args()
 
     inventory = Inventory()
-    if status := pytest.main(["--collect-only", "-qqq"], plugins=[inventory]):
+    with redirect_stdout(io.StringIO()) as listing:
+        status = pytest.main(["--collect-only", "-qqq"], plugins=[inventory])
+    if status:
+        print(listing.getvalue())
         return status
     recorded = costs.read()
     updated = updated_costs(recorded, inventory, arguments.runs)

@@ -63,7 +63,6 @@ def steward(cli: Any, tmp_path: Path) -> Steward:
     return Steward(tmp_path, cli.entries)
 
 
-@pytest.mark.always
 def test_two_clusters_are_handled_at_once_each_with_its_own_repository(steward: Steward) -> None:
     with ThreadPoolExecutor(len(SITES)) as threads:
         done = dict(zip(SITES, threads.map(steward.look_after, SITES), strict=True))
@@ -92,7 +91,6 @@ def test_a_failed_job_does_not_stop_the_next_one(steward: Steward) -> None:
     assert [(one.name, one.answer.exit_code) for one in finished.result().jobs] == [("east", 10), ("west", 0)]
 
 
-@pytest.mark.always
 def test_live_data_is_replaced_only_if_the_front_confirms_it(steward: Steward) -> None:
     steward.look_after("east")
     request = RestoreRequest(steward.clusters["east"], steward.repositories["east"])

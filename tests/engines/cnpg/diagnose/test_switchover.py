@@ -85,7 +85,6 @@ def test_in_a_split_no_finding_of_the_engine_takes_a_side(third: Sight) -> None:
     assert not [remedy for remedy in found.values() if {"-i", "--force", "--promote"} & {*remedy.split()}]
 
 
-@pytest.mark.always
 def test_a_standby_without_a_receiver_is_on_the_timeline_that_it_has_replayed(pristine: Path) -> None:
     """Its pg_control still has the old timeline, on which its WAL would look diverged."""
     primary = Server("pg-1", pristine).start()

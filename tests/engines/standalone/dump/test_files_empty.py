@@ -16,7 +16,6 @@ from tests.engines.standalone.support.files_kit import texts, write
 from tests.engines.standalone.support.standalone_kit import CLUSTER
 
 
-@pytest.mark.always
 def test_it_is_saved_verified_and_restored(either: Any, site: Path) -> None:
     write(site, {"pages/home": "saved", "logs/a.log": "left out"})
     (site / "inbox").mkdir()
@@ -34,7 +33,6 @@ def test_it_is_saved_verified_and_restored(either: Any, site: Path) -> None:
     assert set(note.partition(": ")[2].split(", ")) == {f"{site}/inbox", f"{site}/logs"}
 
 
-@pytest.mark.always
 def test_one_that_had_files_is_refused_unless_it_may_be_empty(streamed: Any, site: Path) -> None:
     write(site, {"pages/home": "saved", "inbox/letter": "saved"})
     streamed.backup(path=(f"{site}/inbox",))

@@ -68,7 +68,6 @@ def test_rotated_logs_and_temporary_files_are_ordinary(streamed: Any, site: Path
     assert (gaps(streamed), streamed.reporter.warnings()) == ({}, [])
 
 
-@pytest.mark.always
 def test_databases_in_use_are_gaps_that_their_hints_close(either: Any, site: Path, tmp_path: Path) -> None:
     running = (
         "pg/PG_VERSION",
@@ -107,7 +106,6 @@ def test_the_files_of_a_server_are_a_gap_while_it_runs(streamed: Any, site: Path
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="mounts need root")
-@pytest.mark.always
 def test_a_volume_that_had_files_is_missed(streamed: Any, site: Path, tmp_path: Path) -> None:
     write(site, {"page": ""})
     (disk := tmp_path / "disk").mkdir()
@@ -151,7 +149,6 @@ def move_behind_link(path: Path, target: Path) -> None:
     path.symlink_to(os.path.relpath(target, path.parent))
 
 
-@pytest.mark.always
 def test_data_that_moves_behind_a_link_is_a_gap_until_its_target_is_saved(
     either: Any, site: Path, tmp_path: Path
 ) -> None:
@@ -179,7 +176,6 @@ def test_data_that_moves_behind_a_link_is_a_gap_until_its_target_is_saved(
     assert gaps(either, path=(str(site), str(disk))) == {}
 
 
-@pytest.mark.always
 def test_a_link_that_comes_some_backups_after_the_move_is_a_gap(
     either: Any, site: Path, tmp_path: Path
 ) -> None:
@@ -197,7 +193,6 @@ def test_a_link_that_comes_some_backups_after_the_move_is_a_gap(
     assert (gap.subject, gap.last_without) == (f"{site}/uploads", good.snapshot)
 
 
-@pytest.mark.always
 def test_a_link_into_an_excluded_folder_is_a_gap(either: Any, site: Path) -> None:
     write(site, {"page": "x" * 50_000, "var/uploads/a": "1", "tmp/a": ""})
     either.backup(exclude_path=("tmp",))
@@ -206,7 +201,6 @@ def test_a_link_into_an_excluded_folder_is_a_gap(either: Any, site: Path) -> Non
     assert list(gaps(either, exclude_path=("tmp",))) == [("files.symlink", f"{site}/var/uploads")]
 
 
-@pytest.mark.always
 def test_a_top_level_folder_that_loses_its_files_pins_the_last_backup(either: Any, site: Path) -> None:
     write(site, {"page": "x" * 90_000, "up loads/2020/a": "x" * 20_000, "tmp/a": "x" * 30_000})
     good = either.backup(exclude_path=("tmp",))

@@ -41,7 +41,6 @@ def as_before(keeper: Any, ending: str) -> None:
 
 
 @pytest.mark.parametrize("old", [None, "", "/"])
-@pytest.mark.always
 def test_each_directory_has_its_own_latest_and_its_own_count(
     keeper: Any, tmp_path: Path, old: str | None
 ) -> None:

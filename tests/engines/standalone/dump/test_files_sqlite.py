@@ -48,7 +48,6 @@ def far_away(tmp_path: Path, *programs: str) -> Any:
     return machine
 
 
-@pytest.mark.always
 def test_a_database_in_use_comes_back_whole_and_without_a_wal(
     either: Any, site: Path, app: sqlite3.Connection, tmp_path: Path
 ) -> None:
@@ -121,7 +120,6 @@ def test_the_host_copies_for_a_container_without_sqlite(streamed: Any, site: Pat
     assert rows(tmp_path / "copy" / NAME) == ["saved"]
 
 
-@pytest.mark.always
 def test_a_database_without_a_copy_keeps_its_excluded_wal(either: Any, site: Path, tmp_path: Path) -> None:
     """SQLite cannot open this one, so its copy fails."""
     saved = {NAME: "SQLite format 3\0".ljust(512, "x"), f"{NAME}-wal": "saved"}

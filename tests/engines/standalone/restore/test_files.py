@@ -187,7 +187,6 @@ def test_a_move_that_stopped_in_the_middle_is_finished_or_taken_back(
     ],
     ids=["out", "in", "emptied", "removed"],
 )
-@pytest.mark.always
 def test_an_undo_that_stopped_in_the_middle_is_finished_by_the_same_command(
     keeper: Any, data: Path, tmp_path: Path, tool: str, stop: str
 ) -> None:
@@ -205,7 +204,6 @@ def test_an_undo_that_stopped_in_the_middle_is_finished_by_the_same_command(
     assert (picture(data), (data / ".hasteward-swap").exists()) == (spoilt, False)
 
 
-@pytest.mark.always
 def test_an_undo_that_stopped_between_two_directories_is_finished_by_the_same_command(
     keeper: Any, data: Path, tmp_path: Path
 ) -> None:

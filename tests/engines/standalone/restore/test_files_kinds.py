@@ -81,7 +81,6 @@ def test_the_directory_itself_rights_attributes_and_holes_come_back_and_go_back(
     assert whose(data) == spoilt
 
 
-@pytest.mark.always
 def test_a_volume_inside_stays_where_it_is_and_gets_its_own_files_back(keeper: Any, data: Path) -> None:
     inner = data / "apps" / "data"
     inner.mkdir(parents=True)

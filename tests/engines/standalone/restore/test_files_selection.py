@@ -52,7 +52,6 @@ def leaves_excluded_files_alone(keeper: Any, site: Path) -> None:
     assert texts(site) == live | {"app/since.log": "new"}
 
 
-@pytest.mark.always
 def test_what_is_excluded_is_not_saved_and_stays_where_it_is(either: Any, site: Path) -> None:
     leaves_excluded_files_alone(either, site)
 
@@ -85,7 +84,6 @@ def test_a_partial_backup_neither_is_the_latest_whole_one_nor_pushes_it_out(
     assert [one.kept for one in decisions] == [True, True]
 
 
-@pytest.mark.always
 def test_one_file_comes_back_and_the_others_stay(either: Any, site: Path) -> None:
     write(site, {"app/conf": "saved", "app/other": "saved", "gone/deep/conf": "saved", "gone/other": "saved"})
     either.backup()
@@ -123,7 +121,6 @@ def test_a_file_is_no_sidecar_by_its_name_alone_and_the_plan_names_what_is_repla
         streamed.restore(include_path=("2024",), exclude_path=("20*",))
 
 
-@pytest.mark.always
 def test_a_restore_into_another_directory_leaves_the_source_alone(either: Any, site: Path) -> None:
     uploads, into = site.with_name("uploads"), site.with_name("new") / "place"
     write(site, {"conf": "saved"})
@@ -173,7 +170,6 @@ def test_the_export_of_one_streamed_directory_is_the_stored_tar(streamed: Any, s
     assert exported(streamed).fileobj.getvalue() == streamed.repository.files[made.snapshot]
 
 
-@pytest.mark.always
 def test_a_volume_inside_gets_its_own_part(either: Any, site: Path) -> None:
     inner = site / "apps" / "data"
     inner.mkdir(parents=True)
@@ -215,7 +211,6 @@ def test_dying_at_any_command_leaves_the_old_or_the_new(either: Any, site: Path,
 
 
 @pytest.mark.parametrize("stop", ["./app/conf", ".hasteward-new-*/app/conf"], ids=["out", "in"])
-@pytest.mark.always
 def test_a_restore_that_stopped_between_two_files_is_undone(
     streamed: Any, site: Path, tmp_path: Path, stop: str
 ) -> None:

@@ -96,7 +96,6 @@ def test_read_only_directories_are_moved_and_deleted(keeper: Any, data: Path) ->
 
 
 @pytest.mark.parametrize("stop", ["u-w*hasteward-old*", "u+w*hasteward-new*"])
-@pytest.mark.always
 def test_a_directory_is_read_only_again_after_an_interrupted_move(keeper: Any, data: Path, stop: str) -> None:
     (data / "modules").chmod(0o555)
     saved = picture(data)
