@@ -13,7 +13,8 @@ ENGINE ?= cnpg
 DEMO_ARGS ?=
 SHARD ?= $(shell cat .ci/shard)
 PYTEST_ARGS ?=
-PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+# xdist hangs when it replaces a worker that has died.
+PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 TRACING = $(if $(filter 1,$(COVERAGE)),--cov --cov-report=)
 BENCH_ARGS ?=
 SOURCES := core/src $(wildcard engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
@@ -55,9 +56,9 @@ test-long: setup  ## the weekly sweep: kills, faults, walks, mutants, the lab it
 
 # pytest's status 5 means that no test is new.
 costs: setup  ## time the new tests, and update tests/costs.tsv (PYTEST_ARGS=PATH or PYTEST_ARGS=--part=3 times those again)
-	@: >.make/stopwatch.jsonl
-	@status=0; $(PYTEST) -m "not long" --stopwatch=.make/stopwatch.jsonl $(or $(PYTEST_ARGS),--part=new) || status=$$?; \
-	  python tests/support/record_costs.py .make/stopwatch.jsonl; [ $$status = 5 ] || exit $$status
+	@run=$$(mktemp); trap 'rm "$$run"' EXIT; status=0; \
+	  $(PYTEST) -m "not long" --stopwatch="$$run" $(or $(PYTEST_ARGS),--part=new) || status=$$?; \
+	  python tests/support/record_costs.py "$$run"; [ $$status = 5 ] || exit $$status
 
 lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)

@@ -54,6 +54,7 @@ def home_of_the_test() -> Iterator[None]:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", help="run one part of the suite: quick, always, new, or a shard's number")
+    parser.addoption("--strict-skips", action="store_true", help="with --part: fail if a timed test skips")
     parser.addoption("--stopwatch", type=Path, metavar="FILE", help="append the seconds of each case to FILE")
 
 

@@ -22,12 +22,22 @@ def test_every_part_of_the_suite_is_within_its_budget() -> None:
 
 @pytest.mark.always
 @pytest.mark.full_setup
+@pytest.mark.skipif("config.option.stopwatch", reason="the costs are being updated")
 def test_every_test_is_recorded_in_the_part_that_its_cost_and_marks_demand(root: Path) -> None:
     argv = [sys.executable, "tests/support/record_costs.py", "--check"]
 
     check = subprocess.run(argv, cwd=root, capture_output=True, text=True, check=False)
 
     assert check.returncode == 0, check.stdout + check.stderr
+
+
+@pytest.mark.parametrize("line", ["<<<<<<< HEAD", "a.py::test\talway\t1\t0", "a.py::test\t2\t1"])
+def test_a_damaged_line_of_the_costs_is_named(tmp_path: Path, line: str) -> None:
+    file = tmp_path / "costs.tsv"
+    file.write_text(f"# columns\n\nb.py::test\tquick\t0.1\t0\n{line}\n")
+
+    with pytest.raises(ValueError, match="line 4 of"):
+        costs.read(file)
 
 
 def test_the_rising_number_comes_round_to_every_shard() -> None:

@@ -7,6 +7,7 @@ numbers of the shards as JSON.
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
@@ -22,6 +23,7 @@ QUICK = "quick"
 ALWAYS = "always"
 WEEKLY = "weekly"
 UNPLACED = "new"
+_ROW = re.compile(rf"[^\t]+\t({QUICK}|{ALWAYS}|{WEEKLY}|[1-9]\d*)(\t[\d.]+\t[\d.]+)?")
 
 #: Seconds are those of one of four workers on two cores, as `make` runs them.
 WORKERS = 4
@@ -56,7 +58,11 @@ def function_of(node_id: str) -> str:
 
 def read(file: Path = FILE) -> dict[str, Cost]:
     costs = {}
-    for line in file.read_text(encoding="utf-8").splitlines()[1:]:
+    for number, line in enumerate(file.read_text(encoding="utf-8-sig").splitlines(), start=1):
+        if not line or line.startswith("#"):
+            continue
+        if not _ROW.fullmatch(line):
+            raise ValueError(f"line {number} of {file} is damaged; delete that line, and run `make costs`")
         test, part, *seconds = line.split("\t")
         costs[test] = Cost(test, part, *map(float, seconds))
     return costs

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import argparse
 import io
+import os
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import redirect_stdout
+from contextlib import chdir, redirect_stdout
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,6 +16,7 @@ import costs
 import pytest
 from costs import Cost
 from stopwatch import Case, read_cases
+from worker_groups import ROOT
 
 
 class Inventory:
@@ -92,8 +94,10 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="change nothing; fail if the file is outdated")
     arguments = parser.parse_args()
 
+    # The rows of tests that are not collected are removed, so nothing may narrow the collection.
+    os.environ.pop("PYTEST_ADDOPTS", None)
     inventory = Inventory()
-    with redirect_stdout(io.StringIO()) as listing:
+    with chdir(ROOT), redirect_stdout(io.StringIO()) as listing:
         status = pytest.main(["--collect-only", "-qqq"], plugins=[inventory])
     if status:
         print(listing.getvalue())
