@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
-FETCHED = Path(__file__).parents[2] / ".tools" / "sshd" / "sshd"
+FETCHED = Path(__file__).parents[2] / ".tools" / "bin" / "sshd"
 SSHD = shutil.which("sshd", path=f"{os.environ['PATH']}:/usr/sbin") or (
     str(FETCHED) if FETCHED.exists() else ""
 )
 needs_ssh = pytest.mark.skipif(
     not (SSHD and shutil.which("ssh")),
-    reason="needs ssh and sshd: apt-get install openssh-client; tools/fetch-sshd .tools/sshd",
+    reason="needs ssh and sshd: make setup",
 )
 SERVER = """
 ListenAddress 127.0.0.1:{port}

@@ -151,7 +151,6 @@ def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) 
     site.settle()
 
 
-@pytest.mark.long
 def test_lost_rows_come_back_on_every_member_by_the_printed_command(site: Site, tmp_path: Path) -> None:
     content, script = "CHECKSUM TABLE orders, kinds, log", tmp_path / "back.sql"
     before = on_each(site, content)

@@ -107,8 +107,9 @@ def patient(name: str, folder: Path, *changes: Change) -> Iterator[Patient]:
             yield replace(sick, patience=180)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name == "desynced" else pytest.mark.long) for name in NAMES]
+)
 def test_the_advice_leads_to_health(name: str, tmp_path: Path) -> None:
     walks = every_choice(lambda: patient(name, tmp_path))
 

@@ -24,7 +24,6 @@ from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [
     pytest.mark.servers,
-    pytest.mark.long,
     pytest.mark.timeout(600),
     needs_ssh,
 ]
@@ -102,7 +101,7 @@ def through(steward: Any, *prefix: str) -> Any:
     return steward
 
 
-@pytest.mark.parametrize("host", ["box", "shared"])
+@pytest.mark.parametrize("host", [pytest.param("box", marks=pytest.mark.long), "shared"])
 def test_a_mariadb_comes_back_by_content_also_over_one_shared_connection(
     shop: Any, steward: Any, ssh: Ssh, host: str
 ) -> None:
@@ -122,6 +121,7 @@ def test_a_mariadb_comes_back_by_content_also_over_one_shared_connection(
     assert shop.content("shop", "we-ird `x") == spoilt
 
 
+@pytest.mark.long
 def test_a_postgresql_comes_back_by_content(app: Any, keeper: Any, ssh: Ssh) -> None:
     far = through(keeper, *ssh.prefix("shared"))
     before = app.content("app")

@@ -123,7 +123,7 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
 @pytest.mark.parametrize(
     "harm",
     [
-        pytest.param(harm, marks=() if harm is damaged else pytest.mark.long)
+        pytest.param(harm, marks=() if harm in (sealed, damaged) else pytest.mark.long)
         for harm in (taken_out, sealed, all_sealed, dead_peer, majority_lost, damaged, full)
     ],
 )
