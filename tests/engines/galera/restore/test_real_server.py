@@ -59,6 +59,7 @@ CREATE USER IF NOT EXISTS clerk@'%' IDENTIFIED BY 'open'; GRANT SELECT ON shop.*
 
 @pytest.fixture
 def shop(galera: Node) -> Iterator[Node]:
+    galera.sql("DROP DATABASE IF EXISTS hasteward_schema")  # the record of an earlier test's restores
     galera.sql(SHOP)
     yield galera
     galera.sql(
@@ -68,7 +69,6 @@ def shop(galera: Node) -> Iterator[Node]:
 
 @pytest.fixture
 def steward(shop: Node) -> Steward:
-    shop.sql("DROP DATABASE IF EXISTS hasteward_schema")  # each test counts its runs from 1
     return Steward(shop)
 
 
