@@ -6,7 +6,7 @@ FROM debian:trixie-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3-pip python3-venv
 COPY . /src
 # Debian's current restic. apt verifies the signature of the package index, and with it the checksum of the package.
-RUN /src/core/src/hasteward/builtin/install_restic/fetch-restic /image/usr/local
+RUN /src/plugins/commands/src/hasteward_commands/install_restic/fetch-restic /image/usr/local
 ARG ENGINES=all
 RUN /src/tools/image-app /image "$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')" $ENGINES \
  && python3 -m compileall -q --invalidation-mode unchecked-hash -s /image -p / /image/usr/local/lib

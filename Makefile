@@ -17,10 +17,10 @@ PYTEST_ARGS ?=
 PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 TRACING = $(if $(filter 1,$(COVERAGE)),--cov --cov-report=)
 BENCH_ARGS ?=
-SOURCES := core/src $(wildcard engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
-	tools/whole.py
-PYTHON := core engines console docs/conf.py tests tools $(wildcard bench)
-SCRIPTS := $(filter-out %.py %__pycache__,$(wildcard tools/*))
+SOURCES := core/src $(wildcard plugins/*/src engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
+	core/whole.py
+PYTHON := core plugins engines console docs/conf.py tests tools $(wildcard bench)
+SCRIPTS := $(filter-out %.py %__pycache__ tools/manual,$(wildcard tools/*))
 CI_SCRIPTS := $(filter-out .ci/shard,$(wildcard .ci/*))
 
 .PHONY: help setup demo test test-always test-shard test-long costs lint type docs bench fmt release clean
@@ -63,7 +63,7 @@ costs: setup  ## time the new tests, and update tests/costs.tsv (PYTEST_ARGS=PAT
 lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)
 	@ruff format --check $(PYTHON)
-	@lint-imports --no-cache
+	@lint-imports --no-cache --config import-contracts.toml
 	@for script in $(SCRIPTS); do sh -n "$$script"; done; for script in $(CI_SCRIPTS); do bash -n "$$script"; done
 	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS) $(CI_SCRIPTS); fi
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-TREES = ("core/src", "engines/*/src", "console/src", "tests/lab/src")
+TREES = ("core/src", "plugins/*/src", "engines/*/src", "console/src", "tests/lab/src")
 
 #: path relative to the checkout, text, syntax tree
 Sources = list[tuple[str, str, ast.Module]]

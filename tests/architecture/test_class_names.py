@@ -1,4 +1,4 @@
-"""In core, the name of a class has one meaning."""
+"""In core and its plugins, the name of a class has one meaning."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ import pytest
 #: Both classes were released under the name, so neither can give it up.
 PUBLIC = {
     "Answer": ["cli/command.py", "kit/processes/answers.py"],  # the first as hasteward.cli.verb.Answer
-    "BrokenData": ["builtin/engines/request.py", "builtin/status/promises.py"],  # in the JSON Schemas
+    "BrokenData": ["app/output/promises.py", "engines/request.py"],  # in the JSON Schemas
     "Entry": ["cli/legacy.py", "domain/repair.py"],  # the first as hasteward.cli.verb.Entry
-    "RepairRequest": ["builtin/repair/request.py", "domain/repair.py"],
+    "RepairRequest": ["domain/repair.py", "repair/request.py"],
     "Result": ["app/output/document.py", "testing/streams.py"],
     "World": ["app/world.py", "testing/world.py"],
 }
@@ -23,7 +23,7 @@ def test_only_public_classes_share_a_name(sources: list[tuple[str, str, ast.Modu
     places = defaultdict(list)
     for place, _text, tree in sources:
         for node in tree.body:
-            if isinstance(node, ast.ClassDef) and place.startswith("core/"):
-                places[node.name].append(place.removeprefix("core/src/hasteward/"))
+            if isinstance(node, ast.ClassDef) and place.startswith(("core/", "plugins/")):
+                places[node.name].append(place.partition("/src/")[2].partition("/")[2])
 
     assert {name: files for name, files in places.items() if len(files) > 1} == PUBLIC

@@ -31,11 +31,11 @@ NAMES = (
 
 
 # Runs with core and the third parties on the path and nothing else: `-S` leaves out the .pth files through
-# which the engines and the lab would be found.
+# which the plugins, the engines and the lab would be found.
 ALONE = """
 import importlib, importlib.util, pkgutil, sys
 sys.path[:0] = sys.argv[1:]
-for name in ("cnpg", "galera", "vault", "standalone", "victoriametrics", "lab"):
+for name in ("cnpg", "galera", "vault", "standalone", "victoriametrics", "lab", "commands", "operator"):
     assert importlib.util.find_spec(f"hasteward_{name}") is None, f"{name} is not supposed to be here"
 import hasteward
 for module in pkgutil.walk_packages(hasteward.__path__, "hasteward."):
@@ -58,7 +58,7 @@ def test_no_engine_is_named_in_core(sources: Sources) -> None:
     offenders = [
         f"{place}:{number}: {line.strip()}"
         for place, text, tree in sources
-        if place.startswith("core/src/")
+        if place.startswith(("core/", "plugins/"))
         for number, line in enumerate([place, *text.splitlines()])
         if pattern.search(line)
     ]

@@ -50,7 +50,7 @@ def test_the_front_has_every_request_that_is_made_of_public_values(sources: Sour
         node.name
         for place, _, tree in sources
         for node in tree.body
-        if "/builtin/" in place and isinstance(node, ast.ClassDef) and node.name.endswith("Request")
+        if place.startswith("plugins/") and isinstance(node, ast.ClassDef) and node.name.endswith("Request")
     }
 
     internal = {"Serve", "Local", "Worker", "Containers", "InstallTimer", "TimerStatus", "RemoveTimer"}

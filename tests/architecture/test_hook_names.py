@@ -7,7 +7,7 @@ import importlib
 import inspect
 import pkgutil
 
-from hasteward.builtin import DEFAULT_PLUGINS
+from hasteward.plugins.bundled import DEFAULT_PLUGINS
 
 
 def test_no_function_of_a_built_in_plugin_is_named_like_one_of_its_modules() -> None:

@@ -97,6 +97,7 @@ def test_every_dependency_is_pinned_within_its_range(root: Path) -> None:
     for path in [
         root / "pyproject.toml",
         *root.glob("core/*.toml"),
+        *root.glob("plugins/*/*.toml"),
         *root.glob("engines/*/*.toml"),
         *root.glob("console/*.toml"),
         *root.glob("tests/lab/*.toml"),

@@ -57,9 +57,11 @@ def top(name: str) -> str:
 def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, set[str]], root: Path) -> None:
     # several distributions share the name `backports`, and ours is not installed on every Python
     providers = {**packages_distributions(), "backports": ["backports.zstd"]}
+    providers |= {package.name: ["hasteward"] for package in root.glob("plugins/*/src/*")}
     for folder, names in imports.items():
         project = tomllib.loads((root / folder / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-        required = project["dependencies"] + project.get("optional-dependencies", {}).get("testing", [])
+        extras = project.get("optional-dependencies", {})
+        required = project["dependencies"] + extras.get("testing", []) + extras.get("notices", [])
 
         # an editable installation lists no modules, but ours are named like their distributions
         imported = {canonicalize_name(providers.get(module, [module])[0]) for module in map(top, names)}

@@ -28,23 +28,23 @@ pytestmark = pytest.mark.timeout(3000)
 LIST = Path(__file__).with_name("surviving_mutants.txt")
 #: files without a function have no mutants
 MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-8")]
-#: The tests of core's modules, in tests/core. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
+#: The tests of these modules, below tests. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
 TESTS = {
-    "domain.*": ["domain"],
-    "streams.proof": ["streams/test_proof.py", "streams/test_parts.py", "streams/test_appendix.py"],
-    "streams.wrapper": ["streams/test_argv.py"],
-    "builtin.prune.*": [
-        "builtin/prune/test_rules.py",
-        "builtin/prune/test_histories.py",
-        "builtin/prune/test_spared.py",
+    "hasteward.domain.*": ["core/domain"],
+    "hasteward.streams.proof": ["core/streams/test_proof.py", "core/streams/test_parts.py", "core/streams/test_appendix.py"],
+    "hasteward.streams.wrapper": ["core/streams/test_argv.py"],
+    "hasteward_commands.prune.*": [
+        "plugins/commands/prune/test_rules.py",
+        "plugins/commands/prune/test_histories.py",
+        "plugins/commands/prune/test_spared.py",
     ],
-    "builtin.copy.rules": ["builtin/copy/test_rules.py", "builtin/copy/test_records.py"],
-    "builtin.fleet.rules": ["builtin/fleet/test_rules.py", "builtin/fleet/test_facts.py"],
-    "builtin.operator.policies.scheduled_tasks": [
-        "scheduling/test_promise.py",
-        "builtin/operator/policies/test_rules.py",
+    "hasteward_commands.copy.rules": ["plugins/commands/copy/test_rules.py", "plugins/commands/copy/test_records.py"],
+    "hasteward_commands.fleet.rules": ["plugins/commands/fleet/test_rules.py", "plugins/commands/fleet/test_facts.py"],
+    "hasteward_operator.policies.scheduled_tasks": [
+        "core/scheduling/test_promise.py",
+        "plugins/operator/policies/test_rules.py",
     ],
-    "scheduling.attention": ["scheduling/test_attention.py", "scheduling/test_attention_reasons.py"],
+    "hasteward.scheduling.attention": ["core/scheduling/test_attention.py", "core/scheduling/test_attention_reasons.py"],
 }
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {
@@ -105,10 +105,10 @@ def module_name(file: Path) -> str:
 def selected_tests(file: Path) -> list[str]:
     """Return the paths of the tests that must notice the mutants of a module of core."""
     for pattern, paths in TESTS.items():
-        if fnmatch(module_name(file), f"hasteward.{pattern}"):
-            return [f"tests/core/{path}" for path in paths]
-    folder = in_source(file).parent.relative_to("hasteward")
-    return [f"tests/core/{folder}/test_{file.name}"]
+        if fnmatch(module_name(file), pattern):
+            return [f"tests/{path}" for path in paths]
+    project = str(file.relative_to(ROOT)).partition("/src/")[0]
+    return [str(Path("tests", project, *in_source(file).parent.parts[1:], f"test_{file.name}"))]
 
 
 def workshop(folder: Path, files: list[Path], tests: list[str], marks: str = "not long") -> None:
@@ -215,7 +215,7 @@ def test_every_mutant_that_decides_whose_data_is_newest_is_noticed_or_justified(
 def test_most_other_mutants_of_an_engine_are_noticed(tmp_path: Path, engine: str) -> None:
     files = sorted({*ENGINES[engine]} - {*deciding(engine)})
     # the other tests of standalone run restic
-    tests = ["plan"] if engine == "standalone" else [""]
+    tests = ["files/plan"] if engine == "standalone" else [""]
     workshop(
         tmp_path,
         files,

@@ -22,9 +22,9 @@ from own_machine import NOBODY, Machine
 from real_restic import environment, open_at, program, scratch  # noqa: F401  fixtures
 
 from hasteward import Refused
-from hasteward.builtin.hosts.jobs.state.former_clusters import FormerClusters
-from hasteward.builtin.hosts.jobs.state.watch_state import WatchState
 from hasteward.domain.snapshots.pins import Pin
+from hasteward_hosts.jobs.state.former_clusters import FormerClusters
+from hasteward_hosts.jobs.state.watch_state import WatchState
 
 from tests.compatibility.released_files import unpack
 

@@ -20,13 +20,13 @@ import pytest
 from fast_operator import FastOperator
 from toy_cli import Cli
 
-from hasteward.builtin.operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES
-from hasteward.builtin.operator.policies.repository import _expected_ids
-from hasteward.builtin.operator.runners.task_records import HistoryLimits, TaskRecords
 from hasteward.cli.main import main
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
+from hasteward_operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES
+from hasteward_operator.policies.repository import _expected_ids
+from hasteward_operator.runners.task_records import HistoryLimits, TaskRecords
 
 from tests.compatibility.released_files import unpack
 

@@ -19,12 +19,6 @@ from office import PASSWORD, Office
 from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
-from hasteward.builtin.operator.claims.codec import decoded, encoded
-from hasteward.builtin.operator.claims.follower import Follower, for_an_older_job
-from hasteward.builtin.operator.claims.wire_names import CLASS_PATHS, class_named, wire_name
-from hasteward.builtin.prune.request import PruneRequest
-from hasteward.builtin.prune.retention_sources import ByHand
-from hasteward.builtin.restore.request import RestoreRequest
 from hasteward.deprecated import released_name
 from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.cluster import ClusterRef
@@ -33,6 +27,12 @@ from hasteward.domain.events import Event
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+from hasteward_commands.prune.request import PruneRequest
+from hasteward_commands.prune.retention_sources import ByHand
+from hasteward_commands.restore.request import RestoreRequest
+from hasteward_operator.claims.codec import decoded, encoded
+from hasteward_operator.claims.follower import Follower, for_an_older_job
+from hasteward_operator.claims.wire_names import CLASS_PATHS, class_named, wire_name
 
 from tests.compatibility.wire_fields import ALWAYS_SENT, REQUIRED, fields_of
 
@@ -129,7 +129,7 @@ def our_errors() -> list[type[HastewardError]]:
         importlib.import_module(
             ".".join(file.relative_to(source).with_suffix("").parts).removesuffix(".__init__")
         ).__name__
-        for source in (ROOT / "core/src", *ROOT.glob("engines/*/src"))
+        for source in (ROOT / "core/src", *ROOT.glob("plugins/*/src"), *ROOT.glob("engines/*/src"))
         for file in source.rglob("*.py")
         if defines.search(file.read_text())
     }

@@ -16,16 +16,16 @@ from office import PASSWORD, Office, until
 
 from hasteward import ClusterRef, FoundCluster, HostRef
 from hasteward.app import front
-from hasteward.builtin.operator.claims.codec import decoded, encoded
-from hasteward.builtin.operator.claims.messages import HEADER, Done, Frame, Order
-from hasteward.builtin.operator.policies.kinds import REPOSITORIES
-from hasteward.builtin.operator.runners.task_records import HistoryLimits
-from hasteward.builtin.operator.runners.threads import InsideRunner
-from hasteward.builtin.operator.task_commands import TaskCommands
 from hasteward.cli.termination_message import VARIABLE
 from hasteward.ports.kubernetes import SECRETS
 from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward.testing import FakeKubernetes
+from hasteward_operator.claims.codec import decoded, encoded
+from hasteward_operator.claims.messages import HEADER, Done, Frame, Order
+from hasteward_operator.policies.kinds import REPOSITORIES
+from hasteward_operator.runners.task_records import HistoryLimits
+from hasteward_operator.runners.threads import InsideRunner
+from hasteward_operator.task_commands import TaskCommands
 
 from tests.console.support.running_console import started, tokens
 
@@ -101,7 +101,7 @@ def job_of_a_claim(office: Office) -> str:
     """The worker, with FIFOs of this test's own. Its workstation, which we play, has no such plugin."""
     inward, outward = office.folder / "in", office.folder / "out"
     script = (
-        "import sys; from hasteward.builtin.operator.claims import messages; from hasteward.cli.main import"
+        "import sys; from hasteward_operator.claims import messages; from hasteward.cli.main import"
         " main; messages.TO_WORKER, messages.FROM_WORKER = sys.argv[1:]; main(['worker'])"
     )
     options = {"db_type": "files", "path": (str(office.folder / "shop"),)}

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from command_lines import BY_NAME, CATALOG
 
-from hasteward.builtin.hosts.jobs.config.tables import Jobs
 from hasteward.cli.session import Session
 from hasteward.config.file import read
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import HastewardError
+from hasteward_hosts.jobs.config.tables import Jobs
 
 ROOT = Path(__file__).parents[2]
 BLOCK = re.compile(r"^```toml\n(.*?)^```", re.MULTILINE | re.DOTALL)

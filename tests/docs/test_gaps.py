@@ -10,7 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 SOURCES = {
     path: path.read_text()
-    for pattern in ("core/src/**/*.py", "engines/*/src/**/*.py")
+    for pattern in ("core/src/**/*.py", "plugins/*/src/**/*.py", "engines/*/src/**/*.py")
     for path in ROOT.glob(pattern)
     if not {"testing", "operator", "scheduling"} & {*path.relative_to(ROOT).parts}
 }

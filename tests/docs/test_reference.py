@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[2]
 
 def test_the_reference_is_current() -> None:
     done = subprocess.run(
-        [sys.executable, Path(__file__).with_name("generate"), "--check"],
+        [sys.executable, Path(__file__).parents[2] / "tools/manual", "--check"],
         capture_output=True,
         text=True,
         check=False,
@@ -31,7 +31,7 @@ def test_the_reference_is_current() -> None:
 
 def test_a_missing_a_surplus_and_a_repeated_row_of_the_codes_fail() -> None:
     script = "import codes; codes.require_one_row_each({'a.new', 'a.twice'}, ['a.old', 'a.twice', 'a.twice'])"
-    folder = Path(__file__).with_name("generate")
+    folder = Path(__file__).parents[2] / "tools/manual"
 
     done = subprocess.run(
         [sys.executable, "-c", script], cwd=folder, capture_output=True, text=True, check=False

@@ -32,7 +32,7 @@ print(json.dumps([dataclasses.asdict(row) for row in refusals.rows()]))
 @pytest.fixture(scope="module")
 def rows() -> list[dict[str, str]]:
     """Run the generator in a subprocess, because its modules have names that could clash."""
-    folder = str(Path(__file__).with_name("generate"))
+    folder = str(Path(__file__).parents[2] / "tools/manual")
     done = subprocess.run([sys.executable, "-c", LIST, folder], capture_output=True, text=True, check=True)
     found: list[dict[str, str]] = json.loads(done.stdout)
     return found

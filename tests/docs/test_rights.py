@@ -10,13 +10,13 @@ import pytest
 import yaml
 
 from hasteward.app.permissions import SCRATCH, missing_permissions, required_permissions
-from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES, RESTORES
 from hasteward.domain.capability import Capability, Right
 from hasteward.ports.kubernetes import Resource
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
 from hasteward_galera.plugin import plugin as galera
+from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES, RESTORES
 from hasteward_standalone.plugin import plugin as standalone
 from hasteward_vault.plugin import plugin as vault
 

@@ -34,7 +34,7 @@ def test_a_broken_link_a_broken_anchor_and_a_page_that_is_not_listed_fail(tmp_pa
 def test_a_public_name_without_a_docstring_fails(tmp_path: Path) -> None:
     module = '__all__ = ["A", "B", "C"]\n#: documented\nA = 1\nB = 2\nclass C: ...\n'
     (tmp_path / "terse.py").write_text(module, encoding="utf-8")
-    variables = {**os.environ, "PYTHONPATH": str(Path(__file__).with_name("generate"))}
+    variables = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2] / "tools/manual")}
     check = [sys.executable, "-c", "import api; api.public('terse')"]
 
     done = subprocess.run(check, cwd=tmp_path, env=variables, capture_output=True, text=True, check=False)

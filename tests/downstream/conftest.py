@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 import sysconfig
+import tomllib
 import venv
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -15,7 +16,7 @@ from types import ModuleType
 import pytest
 
 ROOT = Path(__file__).parents[2]
-BUILD = "import sys, uv_build; print(uv_build.build_wheel(sys.argv[1]))"
+BUILD = "import sys; print(__import__(sys.argv[1]).build_wheel(sys.argv[2]))"
 Run = Callable[..., subprocess.CompletedProcess[str]]
 TOY = Path(__file__).with_name("hasteward-keyval")
 #: its own tests run where it is installed
@@ -52,8 +53,9 @@ def toy_tests() -> Iterator[ModuleType]:
 
 def wheel(project: Path, into: Path) -> Path:
     """Build a distribution as pip would, with the build backend that is pinned here."""
+    backend = tomllib.loads((project / "pyproject.toml").read_text())["build-system"]["build-backend"]
     done = subprocess.run(
-        [sys.executable, "-c", BUILD, into], cwd=project, capture_output=True, text=True, check=True
+        [sys.executable, "-c", BUILD, backend, into], cwd=project, capture_output=True, text=True, check=True
     )
     return into / done.stdout.split()[-1]
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.builtin.operator.policies import objects
+from hasteward_operator.policies import objects
 
 pytestmark = [
     pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),

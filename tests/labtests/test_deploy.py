@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.builtin.operator.runners.job_body import JobSettings, job_body
 from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.lab import Lab
+from hasteward_operator.runners.job_body import JobSettings, job_body
 
 pytestmark = pytest.mark.servers
 DEPLOY = Path(__file__).parents[2] / "deploy"

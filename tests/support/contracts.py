@@ -1,6 +1,6 @@
 """The files whose tests are measured. Run as a program, it prints one line of them for each coverage gate.
 
-Those of core follow the import contract "pure" in pyproject.toml: a module that is added there is measured.
+Those of core follow the import contract "pure": a module that is added there is measured.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-SOURCES = [ROOT / "core" / "src", *sorted(ROOT.glob("engines/*/src"))]
+CONTRACTS = tomllib.loads((ROOT / "import-contracts.toml").read_text(encoding="utf-8"))
+SOURCES = [ROOT / "core" / "src", *sorted(ROOT.glob("plugins/*/src")), *sorted(ROOT.glob("engines/*/src"))]
 
 
 def files_of(*modules: str) -> list[Path]:
@@ -28,9 +29,10 @@ def files_of(*modules: str) -> list[Path]:
 
 def pure_modules() -> list[str]:
     (pure,) = [
-        contract for contract in PROJECT["tool"]["importlinter"]["contracts"] if contract["id"] == "pure"
+        contract for contract in CONTRACTS["tool"]["importlinter"]["contracts"] if contract["id"] == "pure"
     ]
-    return [module for module in pure["source_modules"] if module.startswith("hasteward.")]
+    packages = {"hasteward", *(package.name for package in ROOT.glob("plugins/*/src/*"))}
+    return [module for module in pure["source_modules"] if module.partition(".")[0] in packages]
 
 
 def by_engine(files: list[Path]) -> dict[str, list[Path]]:
@@ -43,7 +45,7 @@ def by_engine(files: list[Path]) -> dict[str, list[Path]]:
 CORE = files_of(*pure_modules(), "hasteward.streams")
 ENGINES = by_engine(files_of("*.analyse", "*.plan"))
 #: each has a gate of its own, so that the size of one hides no gap in another
-COVERED = {"core": [*CORE, *files_of("hasteward.pipelines", "hasteward.builtin.keys.rotation")], **ENGINES}
+COVERED = {"core": [*CORE, *files_of("hasteward.pipelines", "hasteward_commands.keys.rotation")], **ENGINES}
 
 if __name__ == "__main__":
     for covered in COVERED.values():

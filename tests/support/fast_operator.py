@@ -23,24 +23,6 @@ from hasteward.app.execution import Execution
 from hasteward.app.output.document import stamp
 from hasteward.app.output.summary import Summary, text_of
 from hasteward.app.world import World
-from hasteward.builtin.operator.clusters import Clusters
-from hasteward.builtin.operator.controller import Controller
-from hasteward.builtin.operator.health.triage_pool import TriagePool
-from hasteward.builtin.operator.health.triage_schedule import TriageSchedule
-from hasteward.builtin.operator.objects.reconciler import ObjectReconciler
-from hasteward.builtin.operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
-from hasteward.builtin.operator.policies.rules import PREFIX
-from hasteward.builtin.operator.publishing.announcer import Announcer
-from hasteward.builtin.operator.publishing.events import EventWriter
-from hasteward.builtin.operator.publishing.messenger import Messenger
-from hasteward.builtin.operator.runners.job_body import JobSettings
-from hasteward.builtin.operator.runners.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.schedules.repository_status import Repositories
-from hasteward.builtin.operator.task_commands import TaskCommands
-from hasteward.builtin.operator.watch.cache import ObjectKey
-from hasteward.builtin.operator.watch.changes import Changes
-from hasteward.builtin.status.request import StatusRequest
-from hasteward.builtin.status.results import StatusData
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource
@@ -53,6 +35,24 @@ from hasteward.testing.reporter import RecordingReporter
 from hasteward.testing.toy import ToyWorld
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.world import CLUSTER
+from hasteward_commands.status.request import StatusRequest
+from hasteward_commands.status.results import StatusData
+from hasteward_operator.clusters import Clusters
+from hasteward_operator.controller import Controller
+from hasteward_operator.health.triage_pool import TriagePool
+from hasteward_operator.health.triage_schedule import TriageSchedule
+from hasteward_operator.objects.reconciler import ObjectReconciler
+from hasteward_operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
+from hasteward_operator.policies.rules import PREFIX
+from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.publishing.events import EventWriter
+from hasteward_operator.publishing.messenger import Messenger
+from hasteward_operator.runners.job_body import JobSettings
+from hasteward_operator.runners.jobs import JOBS, JobRunner
+from hasteward_operator.schedules.repository_status import Repositories
+from hasteward_operator.task_commands import TaskCommands
+from hasteward_operator.watch.cache import ObjectKey
+from hasteward_operator.watch.changes import Changes
 
 ALERTS = Path(__file__).parents[2] / "deploy" / "monitoring" / "alerts.yaml"
 START = datetime(2026, 3, 1, 12, tzinfo=UTC)

@@ -6,7 +6,7 @@ from typing import Any
 
 from hasteward import Item
 from hasteward.app.front import PasswordText, RepositoryRequest, World, run
-from hasteward.builtin.ls.request import LsData, LsRequest
+from hasteward_commands.ls.request import LsData, LsRequest
 
 
 def ls(steward: Any, *place: str, **options: Any) -> LsData:

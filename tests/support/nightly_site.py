@@ -7,8 +7,6 @@ from dataclasses import replace
 from typing import Any
 
 from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
-from hasteward.builtin.prune.leftovers import leftovers, spent_pins
-from hasteward.builtin.prune.rules import decide
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import DependencyError, SourceLost
@@ -18,6 +16,8 @@ from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import ToyWorld
 from hasteward.testing.toy.engine import ToyEngine
+from hasteward_commands.prune.leftovers import leftovers, spent_pins
+from hasteward_commands.prune.rules import decide
 
 LIVE = Gap("toy.live", "a file was read while it was written", "app.db")
 

@@ -26,17 +26,17 @@ from hasteward.adapters.system import SystemClock
 from hasteward.app.execution import Execution, Finished
 from hasteward.app.run import Request, run
 from hasteward.app.world import World
-from hasteward.builtin.init.request import InitRequest
-from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.operator.policies.repository import repository_request
-from hasteward.builtin.operator.policies.rules import PREFIX
-from hasteward.builtin.operator.runners.job_body import JobSettings
-from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiConflict, Kubernetes, Resource
 from hasteward.ports.request import Access, Confirmation
+from hasteward_commands.init.request import InitRequest
 from hasteward_lab.lab import Lab
+from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward_operator.policies.repository import repository_request
+from hasteward_operator.policies.rules import PREFIX
+from hasteward_operator.runners.job_body import JobSettings
+from hasteward_operator.serve import ServeRequest
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 NAMESPACE = "hasteward"

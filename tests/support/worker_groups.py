@@ -9,8 +9,8 @@ ROOT = Path(__file__).parents[2]
 #: The tests of these folders share their servers with the tests of their subfolders.
 SERVER_GROUPS = {
     "tests/console",
-    "tests/core/builtin/operator",
-    "tests/core/builtin/operator/claims",
+    "tests/plugins/operator",
+    "tests/plugins/operator/claims",
     "tests/core/cli",
     "tests/core/kit",
     "tests/engines/cnpg",

@@ -1,4 +1,4 @@
-# The one list of public names. Type checkers read it, and lazy_loader imports each name on its first use.
+# The one list of public names. Type checkers read it, and `Facade` imports each name on its first use.
 # The API reference has its order and its headings.
 # isort: skip_file
 
@@ -224,22 +224,22 @@ from .domain.run import RunInfo as RunInfo
 from .domain.run import RunOutcome as RunOutcome
 from .domain.run import RunPart as RunPart
 from .app.observing.notifications import Message as Message
-from .builtin.runs.records import Runs as Runs
-from .builtin.runs.records import RunRecord as RunRecord
-from .builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
-from .builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
+from hasteward_commands.runs.records import Runs as Runs
+from hasteward_commands.runs.records import RunRecord as RunRecord
+from hasteward_hosts.jobs.listing import scheduled_jobs as scheduled_jobs
+from hasteward_hosts.jobs.listing import ScheduledJob as ScheduledJob
 
 # Retention, repositories and status
 from .app.output.results import ClusterData as ClusterData
 from .domain.backups.retention_policy import ConfiguredRetention as ConfiguredRetention
 from .domain.backups.retention_policy import Policy as Policy
 from .ports.protection import StoreProtection as StoreProtection
-from .builtin.repositories.request import NamedRepository as NamedRepository
-from .builtin.repositories.request import RepositoryData as RepositoryData
-from .builtin.status.promises import BrokenData as BrokenData
-from .builtin.status.promises import ClusterPolicyData as ClusterPolicyData
-from .builtin.status.promises import Promises as Promises
-from .builtin.fleet.contents import Listings as Listings
+from .app.output.repositories import NamedRepository as NamedRepository
+from .app.output.repositories import RepositoryData as RepositoryData
+from .app.output.promises import BrokenData as BrokenData
+from .app.output.promises import ClusterPolicyData as ClusterPolicyData
+from .app.output.promises import Promises as Promises
+from .app.storage.contents import Listings as Listings
 from .scheduling.evidence import Evidence as Evidence
 from .scheduling.evidence import FailedRun as FailedRun
 from .scheduling.evidence import Obstacle as Obstacle

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import find_spec
 from types import ModuleType
 
 #: old module -> the modules that have its names now
@@ -83,8 +84,8 @@ def moved_name(module: str, name: str) -> object:
         home, _, attribute = new_path.rpartition(".")
         return getattr(importlib.import_module(home), attribute)
     if not name.startswith("__") and not _is_submodule(module, name):
-        # The module has become a package, or was divided.
-        for home in _new_modules.get(module, ()):
+        # The module has become a package, was divided, or is in a tree that has moved.
+        for home in _new_modules.get(module) or _in_other_tree(module, TREES):
             new_module = importlib.import_module(home)
             if hasattr(new_module, name):
                 return getattr(new_module, name)
@@ -102,12 +103,23 @@ def homes_of(old: str) -> list[str]:
     if old in _new_modules:
         return _new_modules[old]
     package, _, module = old.rpartition(".")
-    return [home.replace("*", module) for home in _new_modules.get(f"{package}.*", ())]
+    if f"{package}.*" in _new_modules:
+        return [home.replace("*", module) for home in _new_modules[f"{package}.*"]]
+    return _in_other_tree(old, TREES)
+
+
+def _in_other_tree(module: str, trees: Mapping[str, str]) -> list[str]:
+    """Return the name of `module` after the move of the first tree that has it; an empty list if none has."""
+    for root, other_root in trees.items():
+        if f"{module}.".startswith(f"{root}."):
+            return [other_root + module.removeprefix(root)]
+    return []
 
 
 def released_name(kind: type) -> str:
     """Return ``module:name`` of a class, with all its moves since release 4866807c undone."""
-    module = kind.__module__
+    previous_trees = {new_root: old_root for old_root, new_root in TREES.items()}
+    (module,) = _in_other_tree(kind.__module__, previous_trees) or [kind.__module__]
     name = kind.__qualname__
     while previous_path := _previous_names.get(f"{module}.{name}"):
         module, _, name = previous_path.rpartition(".")
@@ -158,8 +170,13 @@ class Finder:
             homes = _homes_of_package(name)
         else:
             homes = homes_of(name)
-            if not homes or not all(_exists(home) for home in homes):
+            if not homes or not all(_spec_of(home) for home in homes):
                 return None
+        for home in _in_other_tree(name, TREES):
+            spec = _spec_of(home)
+            if spec and spec.submodule_search_locations:
+                is_package = True
+                homes = [home]
         return ModuleSpec(name, self, loader_state=homes, is_package=is_package)  # type: ignore[arg-type]  # no load_module
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
@@ -192,14 +209,12 @@ def _homes_of_package(package: str) -> list[str]:
     return [pattern.removesuffix(".*") for pattern in patterns if pattern.endswith(".*")]
 
 
-def _exists(module: str) -> bool:
-    """Whether a module can be imported. A row with ``*`` also matches names that never existed."""
-    from importlib.util import find_spec
-
+def _spec_of(module: str) -> ModuleSpec | None:
+    """Return the spec of a module, or None. A row with ``*`` also matches names that never existed."""
     try:
-        return find_spec(module) is not None
+        return find_spec(module)
     except ModuleNotFoundError:  # its package is missing
-        return False
+        return None
 
 
 def _register_core() -> None:
@@ -211,6 +226,14 @@ def _register_core() -> None:
         _new_names.setdefault(todays_module, {})[old_name] = new_path
 
 
+#: Packages that have moved with everything in them. The other rows apply first, and use the old names.
+TREES = {
+    "hasteward.builtin.hosts": "hasteward_hosts",
+    "hasteward.builtin.notices": "hasteward_notices",
+    "hasteward.builtin.operator": "hasteward_operator",
+    "hasteward.builtin.s3": "hasteward_s3",
+    "hasteward.builtin": "hasteward_commands",
+}
 #: Renamed classes that ``hasteward engines`` points out to the author of an engine: old and new full name.
 RENAMED = {
     "hasteward.Order": "hasteward.HealRequest",
@@ -339,6 +362,8 @@ MOVED = {
     "builtin.claims.*": "builtin.operator.claims.*",
     "builtin.containers.*": "builtin.hosts.containers.*",
     "builtin.first_config.*": "builtin.hosts.first_config.*",
+    "builtin.fleet.contents": "app.storage.contents",
+    "builtin.fleet.listing": "app.storage.listing_cache",
     "builtin.hosts.containers.labelled": "builtin.hosts.containers.discovery",
     "builtin.hosts.first_config.former": "builtin.hosts.first_config.former_config",
     "builtin.hosts.first_config.uncovered": "builtin.hosts.first_config.uncovered_data",
@@ -586,6 +611,7 @@ MOVED_NAMES = {
     "app.own_paths": {"named_in": "paths_in_settings"},
     "app.permissions": {"missing_rights": "missing_permissions", "rights": "required_permissions"},
     "app.recovery": {"up_to_now": "untargeted_options"},
+    "builtin": {"DEFAULT_PLUGINS": "plugins.bundled.DEFAULT_PLUGINS"},
     "builtin.backup.after_hook": {
         "Program": "HookProgram",
         "close_leftovers": "run_pending_hooks",
@@ -606,6 +632,9 @@ MOVED_NAMES = {
     "builtin.fleet.request": {"Row": "FleetClusterRow"},
     "builtin.fleet.retire": {"RetireContainer": "RetireAndForget"},
     "builtin.fleet.rules": {
+        "Naming": "domain.backups.naming.Naming",
+        "name_of": "domain.backups.naming.name_of",
+        "retirements": "domain.backups.history.retirements",
         "Judgement": "SeriesAssessment",
         "State": "BackupState",
         "is_dated": "has_plausible_date",
@@ -693,6 +722,10 @@ MOVED_NAMES = {
     },
     "builtin.prune.space_hints": {"choices": "ways_to_free_space"},
     "builtin.repositories.command": {"configured": "configured_repositories"},
+    "builtin.repositories.request": {
+        "NamedRepository": "app.output.repositories.NamedRepository",
+        "RepositoryData": "app.output.repositories.RepositoryData",
+    },
     "builtin.restore.guards": {"TAKEN": "builtin.operator.restore_lock.TAKEN", "owned_by": "guarded_context"},
     "builtin.runs.progress": {"RunProgress": "builtin.runs.records.RunProgress"},
     "builtin.runs.text": {"listed": "run_table", "shown": "run_log"},
@@ -701,6 +734,12 @@ MOVED_NAMES = {
     "builtin.s3.strays": {"foreign": "foreign_files", "is_read": "is_always_read"},
     "builtin.stats.restic": {"stored": "stored_size"},
     "builtin.stats.rules": {"sizes": "daily_sizes"},
+    "builtin.status.promises": {
+        "BrokenData": "app.output.promises.BrokenData",
+        "ClusterPolicyData": "app.output.promises.ClusterPolicyData",
+        "PolicyTaskData": "app.output.promises.PolicyTaskData",
+        "Promises": "app.output.promises.Promises",
+    },
     "builtin.status.request": {
         "ClusterStatusData": "builtin.status.results.ClusterStatusData",
         "StatusData": "builtin.status.results.StatusData",

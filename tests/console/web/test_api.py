@@ -231,7 +231,7 @@ def test_other_commands_load_nothing_of_the_console(machine: Machine) -> None:
 
     loaded = subprocess.run(argv, env=machine.environment, capture_output=True, text=True, check=True).stderr
 
-    assert "hasteward.builtin.backup.request" in loaded
+    assert "hasteward_commands.backup.request" in loaded
     assert not re.findall(
         r"\| +(?:fastapi|starlette|uvicorn|jinja2|hasteward_console\.server)$", loaded, re.MULTILINE
     )

@@ -207,9 +207,9 @@ def test_a_plugin_has_options_and_observers_and_names_repositories(
 def test_without_the_plugin_prune_everything_else_works(
     cli: Any, there: tuple[str, ...], store: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    others = tuple(name for name in builtin.DEFAULT_PLUGINS if name != "hasteward.builtin.prune")
+    others = tuple(name for name in builtin.DEFAULT_PLUGINS if name != "hasteward_commands.prune")
     monkeypatch.setattr(builtin, "DEFAULT_PLUGINS", others)
-    for module in [name for name in sys.modules if name.startswith("hasteward.builtin.prune")]:
+    for module in [name for name in sys.modules if name.startswith("hasteward_commands.prune")]:
         monkeypatch.setitem(sys.modules, module, None)  # importing it now fails
     config = tmp_path / "config.toml"
     config.write_text(
@@ -232,7 +232,7 @@ def test_without_the_plugin_prune_everything_else_works(
 
 
 def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_imported() -> None:
-    for module in pkgutil.walk_packages(builtin.__path__, "hasteward.builtin."):
+    for module in pkgutil.walk_packages(builtin.__path__, "hasteward_commands."):
         importlib.import_module(module.name)
     entries = [Entry(name, PLUGIN_GROUP, sys.modules[name]) for name in builtin.DEFAULT_PLUGINS]
 

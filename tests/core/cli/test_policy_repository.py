@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 from toy_cli import CLUSTER, Cli, Entry
 
-from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.cli.main import main
 from hasteward.domain.reading import Known
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import PODS, SECRETS, ApiForbidden
+from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward_operator.policies.rules import PREFIX
 from hasteward_standalone.collect.discovery.kubernetes import DATABASES
 from hasteward_standalone.plugin import plugin as standalone
 

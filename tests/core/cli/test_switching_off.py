@@ -13,7 +13,8 @@ import pytest
 from office import Office
 from toy_cli import CLUSTER, STORE, Entry
 
-from hasteward import Message, NamedCluster, OptionSpec, builtin, hookimpl
+from hasteward import Message, NamedCluster, OptionSpec, hookimpl
+from hasteward.plugins import registry
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 
 ALL = "operator,hosts,s3,notices"
@@ -39,7 +40,7 @@ def config(cli: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 def test_a_round_trip_needs_neither_the_groups_nor_their_libraries(tmp_path: Path) -> None:
     office = Office(tmp_path)
     office.configured(office.directory("shop"))
-    absent = (*LIBRARIES, *(f"hasteward.builtin.{group}" for group in ALL.split(",")))
+    absent = (*LIBRARIES, *(f"hasteward_{group}" for group in ALL.split(",")))
     (tmp_path / "sitecustomize.py").write_text(f"import sys\nsys.modules |= dict.fromkeys({absent})\n")
     office.environment |= {"HASTEWARD_DISABLE_PLUGINS": ALL, "PYTHONPATH": str(tmp_path)}
     assert office("backup", "-c", "shop").returncode == 0
@@ -231,8 +232,8 @@ def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
     cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     config.write_text(f"{JOB}[jobs.prune]\nkeep_last = 100")
-    damaged = [module.replace("hosts.jobs", "deleted.jobs") for module in builtin.DEFAULT_PLUGINS]
-    monkeypatch.setattr(builtin, "DEFAULT_PLUGINS", tuple(damaged))
+    damaged = [module.replace("hosts.jobs", "hosts.deleted.jobs") for module in registry.DEFAULT_PLUGINS]
+    monkeypatch.setattr(registry, "DEFAULT_PLUGINS", tuple(damaged))
     # plugins are cached by what is switched off, and no other test must get these
     monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", "mount,diff")
 

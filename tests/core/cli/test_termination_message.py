@@ -12,7 +12,6 @@ import pytest
 
 from hasteward.app.output.results import ClusterData, Envelope
 from hasteward.app.output.summary import LIMIT, Summary, parse, summary_of, text_of
-from hasteward.builtin.verify.request import VerifyData
 from hasteward.domain.errors import (
     DependencyError,
     ExitCode,
@@ -22,6 +21,7 @@ from hasteward.domain.errors import (
     Refused,
     RunFailed,
 )
+from hasteward_commands.verify.request import VerifyData
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 

@@ -10,13 +10,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from hasteward.builtin.operator.probes import probes
-from hasteward.builtin.operator.watch.cached_client import CachedClient
 from hasteward.domain.errors import DependencyError
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiUnavailable
 from hasteward.scheduling.http import Listener, metrics
 from hasteward.scheduling.metrics import Metrics
 from hasteward.testing import FakeKubernetes, VirtualClock
+from hasteward_operator.probes import probes
+from hasteward_operator.watch.cached_client import CachedClient
 
 
 class Site:

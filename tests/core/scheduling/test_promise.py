@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from hasteward.builtin.operator.policies.rules import ClusterPolicy, Maintenance, Method, PolicyGap
-from hasteward.builtin.operator.policies.scheduled_tasks import policy_breaches, promises
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, find_breach
 from hasteward.scheduling.schedule import Schedule
+from hasteward_operator.policies.rules import ClusterPolicy, Maintenance, Method, PolicyGap
+from hasteward_operator.policies.scheduled_tasks import policy_breaches, promises
 
 BACKUP, VERIFY, CHECK, PRUNE = (Schedule(f"0 {hour} * * *") for hour in range(4))
 POLICY = ClusterPolicy(

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hasteward.app.front import PasswordText, RepositoryRequest, World, run
-from hasteward.builtin.diff.request import ChangeData, DiffData, DiffRequest
+from hasteward_commands.diff.request import ChangeData, DiffData, DiffRequest
 
 pytestmark = pytest.mark.servers
 

@@ -138,9 +138,11 @@ class LocalSite(Site):
                     errors.append(Problem(cluster.code, f"cluster {name}: {cluster.message}", cluster.hint))
                 else:
                     tables[name] = cluster
-            for job in hw.scheduled_jobs(self._inputs):
-                for name in job.clusters or [""]:
-                    jobs[name].append(overview.job_task(job))
+            if self._inputs.settings.file.tables.get("jobs"):
+                self._inputs.execution.plugins.require("jobs", "a job of the configuration file")
+                for job in hw.scheduled_jobs(self._inputs):
+                    for name in job.clusters or [""]:
+                        jobs[name].append(overview.job_task(job))
         except hw.HastewardError as error:
             errors.append(Problem(error.code, error.message, error.hint))
         return tables, jobs, errors

@@ -1,1 +1,1 @@
-"""The command line: parse it, resolve the settings, run a command of `builtin` or a plugin, and print."""
+"""The command line: parse it, resolve the settings, run a plugin's command, and print."""

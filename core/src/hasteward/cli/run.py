@@ -40,6 +40,7 @@ from hasteward.config.resolve import Settings, resolve, resolve_job
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.events import StepDone
 from hasteward.plugins import DISABLE_VARIABLE, built_in, switched_off
+from hasteward.plugins.registry import absent_groups
 
 if TYPE_CHECKING:
     from hasteward.cli.parsing.parser import Invocation
@@ -247,6 +248,8 @@ def report_early_error(error: Exception, arguments: Sequence[str]) -> int:
     if failure.code in {"usage", "config.unknown_key"}:
         if off := switched_off():
             failure.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
+        if absent := absent_groups():
+            failure.message += f" (hasteward is installed without {', '.join(sorted(absent))})"
     mode = OutputMode.HUMAN
     wanted = _peek_option(arguments, "--output", "HASTEWARD_OUTPUT")
     if wanted in set(OutputMode):

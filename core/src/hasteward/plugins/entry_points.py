@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import importlib.util
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ from hasteward.hookspecs import (
     ENGINE_GROUP,
     PLUGIN_GROUP,
 )
+from hasteward.plugins.bundled import STAND_INS, StandIn
 
 DISABLE_VARIABLE = "HASTEWARD_DISABLE_PLUGINS"
 
@@ -58,11 +60,23 @@ class BuiltInEntryPoint:
 
     @property
     def name(self) -> str:
-        """The last component of the module's name."""
-        return self.value.rpartition(".")[2]
+        """The last component of the module's name, without the prefix ``hasteward_``."""
+        return self.value.rpartition(".")[2].removeprefix("hasteward_")
+
+    @property
+    def project(self) -> str:
+        """The project that has the plugin: ``commands``, or an optional group such as ``operator``."""
+        return self.value.partition(".")[0].removeprefix("hasteward_")
+
+    @property
+    def is_installed(self) -> bool:
+        """False if the plugin's project was left out of the build."""
+        return importlib.util.find_spec(f"hasteward_{self.project}") is not None
 
     def load(self) -> Any:
-        """Import the plugin's module."""
+        """Import the plugin's module. Return its stand-in if it is not installed."""
+        if not self.is_installed:
+            return STAND_INS.get(self.name, StandIn())
         return importlib.import_module(self.value)
 
 
@@ -74,8 +88,8 @@ def switched_off() -> frozenset[str]:
 def plugin_and_group_names(entry: EntryPoint) -> set[str]:
     """Return the names by which a plugin can be switched off: its own name, and the name of its group.
 
-    Only built-in plugins have a group. ``hasteward.builtin.operator.policies`` is in the group ``operator``.
+    Only built-in plugins have a group. ``hasteward_operator.policies`` is in the group ``operator``.
     """
-    if isinstance(entry, BuiltInEntryPoint):
-        return set(entry.value.split(".")[2:])
+    if isinstance(entry, BuiltInEntryPoint) and entry.project != "commands":
+        return {entry.name, entry.project}
     return {entry.name.lower()}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import importlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -14,6 +13,7 @@ from hasteward.hookspecs import (
     ENGINE_GROUP,
     CommandSpec,
 )
+from hasteward.plugins.bundled import DEFAULT_PLUGINS
 from hasteward.plugins.conflicts import distinct_commands, initial_reservations, reserve_options
 from hasteward.plugins.engine import Engine, new_engine
 from hasteward.plugins.entry_points import (
@@ -35,7 +35,7 @@ class Plugins:
     """All installed plugins.
 
     `clashes` are the commands that were left out because their names are taken. `off` are the entry points
-    that are switched off, and therefore not loaded.
+    that are switched off or were left out of the build, and are therefore not loaded.
     """
 
     engines: Mapping[str, Engine]
@@ -84,13 +84,20 @@ class Plugins:
         Unlike in `require`, a broken plugin passes: a backup or a restore must not wait until it is fixed.
         """
         for entry in self.off:
-            if entry.name == name:
-                disabled_as = min(plugin_and_group_names(entry) & switched_off(), default=name)
+            if entry.name != name:
+                continue
+            if isinstance(entry, BuiltInEntryPoint) and not entry.is_installed:
                 raise InvalidInput(
-                    f"{what} needs the plugin {disabled_as}, which is switched off",
-                    hint=f"remove {disabled_as} from {DISABLE_VARIABLE}",
+                    f"{what} needs the plugin {entry.project}, which is not installed",
+                    hint=f"install hasteward again, and leave {entry.project} out of the setting without=",
                     code="plugin.disabled",
                 )
+            disabled_as = min(plugin_and_group_names(entry) & switched_off(), default=name)
+            raise InvalidInput(
+                f"{what} needs the plugin {disabled_as}, which is switched off",
+                hint=f"remove {disabled_as} from {DISABLE_VARIABLE}",
+                code="plugin.disabled",
+            )
 
     def kind(self, engine: str, options: Mapping[str, Value], stored_format: str = "") -> str:
         """Return the kind of database to display for a cluster with these options or this backup format.
@@ -174,7 +181,14 @@ def built_in() -> Plugins:
 
     They need no search for entry points, which takes longer than a quick command.
     """
-    return _load_built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS, switched_off())
+    return _load_built_in(DEFAULT_PLUGINS, switched_off() | absent_groups())
+
+
+@functools.cache
+def absent_groups() -> frozenset[str]:
+    """Return the optional groups that were left out of the build."""
+    entries = {entry.project: entry for entry in map(BuiltInEntryPoint, DEFAULT_PLUGINS)}
+    return frozenset(project for project, entry in entries.items() if not entry.is_installed)
 
 
 @functools.cache

@@ -8,8 +8,11 @@ which the extra ``testing`` brings.
 test an observer, or a program that calls `hasteward.app.front`.
 """
 
-import lazy_loader
+from hasteward.facade import Facade
 
 # The public names are listed in __init__.pyi. They are loaded lazily, because every pytest run imports this
 # package for its plugin.
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+_facade = Facade(__name__, __file__)
+__getattr__ = _facade.load
+__dir__ = _facade.names
+__all__ = _facade.names()  # noqa: PLE0605 - a list

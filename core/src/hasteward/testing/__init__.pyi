@@ -1,4 +1,4 @@
-# The one list of public names. Type checkers read it, and lazy_loader imports each name on its first use.
+# The one list of public names. Type checkers read it, and `Facade` imports each name on its first use.
 # The API reference has its order and its headings.
 # isort: skip_file
 

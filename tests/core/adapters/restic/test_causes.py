@@ -20,10 +20,10 @@ from hasteward.adapters.restic.failures import ResticExit
 from hasteward.adapters.restic.password import from_file
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Access, InitRequest, PasswordText, RepositoryRequest, run
-from hasteward.builtin.keys.request import KeyListRequest
-from hasteward.builtin.prune.restic import prune
-from hasteward.builtin.s3 import strays
 from hasteward.domain.errors import InvalidInput
+from hasteward_commands.keys.request import KeyListRequest
+from hasteward_commands.prune.restic import prune
+from hasteward_s3 import strays
 
 PASSWORD = "correct horse battery"
 TRACE = "main.run\n\tcmd/restic/main.go:20 +0x1d\nruntime.goexit\n\truntime/asm_amd64.s:1771\n"

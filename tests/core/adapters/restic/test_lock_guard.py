@@ -17,11 +17,11 @@ from real_restic import PASSWORD, TAGS, Processes
 from rest_store import serving
 
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.builtin.copy.restic import copy
 from hasteward.domain.errors import Unproven
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.ports.repository import Saved
 from hasteward.ports.tree import Walk
+from hasteward_commands.copy.restic import copy
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 LOSS = "another program removed this run's lock"

@@ -13,10 +13,10 @@ import pytest
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.builtin.operator.policies.models import Restic
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.listing import SnapshotTags
+from hasteward_operator.policies.models import Restic
 
 
 def test_restic_receives_an_option_as_it_was_written(repository: ResticRepository) -> None:

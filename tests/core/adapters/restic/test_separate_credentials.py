@@ -20,9 +20,9 @@ from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import InitRequest, PasswordText, RepositoryRequest, run
-from hasteward.builtin.copy.request import CopyRequest
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 from hasteward.domain.snapshots.listing import SnapshotTags
+from hasteward_commands.copy.request import CopyRequest
 
 PAGE = (Path(__file__).parents[4] / "docs/operate/repositories.md").read_text(encoding="utf-8")
 S3 = {

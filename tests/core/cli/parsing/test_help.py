@@ -73,8 +73,8 @@ import sys
 from hasteward.cli.main import main
 code = main(sys.argv[1:])
 heavy = {"pydantic", "rich", "kubernetes", "websocket", "yaml", "hasteward.pipelines", "hasteward.app.run"}
-others = set(sys.modules) - set(getattr(sys.modules.get("hasteward.builtin"), "DEFAULT_PLUGINS", ()))
-inside = [name.split(".") for name in others if name.startswith("hasteward.builtin.")]
+others = set(sys.modules) - set(getattr(sys.modules.get("hasteward_commands"), "DEFAULT_PLUGINS", ()))
+inside = [name.split(".") for name in others if name.startswith("hasteward_commands.")]
 verbs = {parts[2] for parts in inside if len(parts) > 3}
 print("LOADED", code, sorted(heavy & set(sys.modules)), file=sys.stderr)
 print("VERBS", *sorted(verbs), file=sys.stderr)

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hasteward.builtin.prune.rules import decide
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, entries, manifest_path
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW, follows_tag
+from hasteward_commands.prune.rules import decide
 
 TAGS = SnapshotTags("toy", "box", "db", "backup", proof=PROOF)
 

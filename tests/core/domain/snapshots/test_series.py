@@ -10,8 +10,6 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from hasteward.builtin.prune.leftovers import leftovers
-from hasteward.builtin.prune.rules import decide
 from hasteward.domain import zone
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.snapshots import damage
@@ -25,6 +23,8 @@ from hasteward.domain.snapshots.listing import (
 )
 from hasteward.domain.snapshots.series import lineages
 from hasteward.domain.snapshots.tags import SnapshotType, selection_of, selection_tag
+from hasteward_commands.prune.leftovers import leftovers
+from hasteward_commands.prune.rules import decide
 
 FIRST = datetime(2025, 3, 1, tzinfo=UTC)
 CHECKED = FIRST + timedelta(days=10)

@@ -9,10 +9,10 @@ import pytest
 from nightly_site import LIVE, Site, unreadable
 
 from hasteward import Gap
-from hasteward.builtin.backup.request import LastManifest
-from hasteward.builtin.copy.rules import missing_backups
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward_commands.backup.request import LastManifest
+from hasteward_commands.copy.rules import missing_backups
 
 
 @pytest.fixture

@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.builtin.operator.health.auto_repair import Observation, TriageHistory, decide_repair
-from hasteward.builtin.triage.request import triage_data
 from hasteward.ports.context import Depth
 from hasteward_cnpg.plugin import plugin
+from hasteward_commands.triage.request import triage_data
+from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
 
 from tests.engines.cnpg.support import heal_kit
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from serving import Serving, Site, until
 
-from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward_cnpg.resources import CLUSTERS
 from hasteward_lab.lab import Lab
+from hasteward_operator.policies.rules import PREFIX
 
 from tests.engines.cnpg.support.real_kit import CLUSTER, PAUSE, Tool, everything_is_well, kill_at, of, tool
 

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.builtin.operator.health.auto_repair import Observation, TriageHistory, decide_repair
-from hasteward.builtin.triage.request import triage_data
+from hasteward_commands.triage.request import triage_data
+from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
 
 from tests.engines.galera.support.galera_heal import stalls
 from tests.engines.galera.support.galera_kit import Stage, World

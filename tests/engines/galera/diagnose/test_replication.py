@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from hasteward import Authority, Json, Known, Refused, Severity
-from hasteward.builtin.operator.health.auto_repair import Observation
-from hasteward.builtin.triage.request import triage_data
-from hasteward.builtin.triage.state import state_and_reason
 from hasteward.cli.render.hints import hint_lines
+from hasteward_commands.triage.request import triage_data
+from hasteward_commands.triage.state import state_and_reason
 from hasteward_galera.analyse.replicas import replica_notes
 from hasteward_galera.analyse.replication_primary import confirm_primary, operator_work
 from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.replication import collect_replication, on_primary
 from hasteward_galera.evidence import Condition, ReplicationEvidence
 from hasteward_galera.plugin import plugin
+from hasteward_operator.health.auto_repair import Observation
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, found, ids
 from tests.engines.galera.support.galera_replication import DETACHED, PURGED, staged

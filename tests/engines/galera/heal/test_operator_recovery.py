@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from hasteward import PODS, Authority, Depth, Refused, RepairRequest, Warned, testing
-from hasteward.builtin.repair.wording import repair_sentences
 from hasteward.testing.conformance.heal import HealConformance
+from hasteward_commands.repair.wording import repair_sentences
 from hasteward_galera.facts import shell
 
 from tests.engines.galera.support import galera_heal, galera_start

@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.prune.rules import decide
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshots.listing import entries
 from hasteward.pipelines.snapshots.catalog import with_selection
+from hasteward_commands.prune.rules import decide
 
 from tests.engines.standalone.support import standalone_kit
 

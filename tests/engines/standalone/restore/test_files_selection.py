@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.prune.rules import decide
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 from hasteward.domain.snapshots.listing import entries
+from hasteward_commands.prune.rules import decide
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from datetime import datetime
 
 from hasteward.domain.snapshots.gaps import NOT_COMPARED, BackupGap
-from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
 from hasteward.domain.snapshots.series import lineages, source_of
 
 
@@ -148,3 +149,15 @@ def has_ended(series: Sequence[SnapshotEntry], cluster_backups: Sequence[Snapsho
         return False
     newer_backups = cluster_backups[: cluster_backups.index(series[0])]
     return jobs <= {entry.snapshot.tags.schedule_name for entry in newer_backups}
+
+
+def retirements(snapshots: Iterable[Snapshot]) -> dict[str, dict[str, datetime]]:
+    """Return the time of the last backup before each retirement, by cluster and then by selection.
+
+    A retirement record has the time of that backup, so the clock of the retiring machine does not matter.
+    """
+    retired: dict[str, dict[str, datetime]] = defaultdict(dict)
+    records = (snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.RETIRED)
+    for record in sorted(records, key=lambda snapshot: snapshot.time):
+        retired[record.tags.subject][record.tags.selection] = record.time
+    return retired

@@ -13,8 +13,6 @@ from pathlib import Path
 
 from hasteward.app.run import run
 from hasteward.app.world import World
-from hasteward.builtin.operator.runners.job_body import JobSettings
-from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.domain.capability import Capability, EngineInfo, Right, Supported, Unsupported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Reading
@@ -26,6 +24,8 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.toy.engine import BOXES
+from hasteward_operator.runners.job_body import JobSettings
+from hasteward_operator.serve import ServeRequest
 
 
 class Crowd(EngineSpec):

@@ -22,11 +22,6 @@ import yaml
 from aiohttp import web
 
 from hasteward.app.output.summary import Summary, text_of
-from hasteward.builtin.operator.policies.objects import policy_spec
-from hasteward.builtin.operator.policies.records import ANNOTATION, annotation_of
-from hasteward.builtin.operator.policies.rules import PREFIX, PolicySpec, cluster_policy
-from hasteward.builtin.operator.policies.scheduled_tasks import promises
-from hasteward.builtin.operator.publishing.statuses import policy_status
 from hasteward.domain.errors import ExitCode
 from hasteward.scheduling.promise import PromiseRecord, TaskKind
 from hasteward_lab.api import app
@@ -38,6 +33,11 @@ from hasteward_lab.api.resources import DEFINITIONS, JOBS, NAMESPACES, PODS
 from hasteward_lab.api.store import Event, Store, now
 from hasteward_lab.kubeconfig import render
 from hasteward_lab.pki import Authority
+from hasteward_operator.policies.objects import policy_spec
+from hasteward_operator.policies.records import ANNOTATION, annotation_of
+from hasteward_operator.policies.rules import PREFIX, PolicySpec, cluster_policy
+from hasteward_operator.policies.scheduled_tasks import promises
+from hasteward_operator.publishing.statuses import policy_status
 
 Object = dict[str, Any]
 

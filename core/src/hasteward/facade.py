@@ -1,0 +1,41 @@
+"""Lets a public module import each of its names on first use.
+
+The names are listed once, in the stub beside the module, which type checkers read too. Some are defined by
+bundled plugins, so core forwards them without importing a plugin itself.
+"""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import os
+import re
+import sys
+
+from hasteward import deprecated
+
+_EXPORT = re.compile(r"^from (\S+) import (\w+) as \2$", re.MULTILINE)
+
+
+class Facade:
+    """The public names of `module`, whose source is `file`."""
+
+    def __init__(self, module: str, file: str) -> None:
+        self._module = sys.modules[module]
+        # Without pathlib, whose import would slow down `hasteward --version`.
+        with open(f"{os.path.splitext(file)[0]}.pyi", encoding="utf-8") as stub:  # noqa: PTH122, PTH123
+            self._homes = {name: home for home, name in _EXPORT.findall(stub.read())}
+
+    def names(self) -> list[str]:
+        """Return the names for ``__all__``, without those of plugins that are not installed."""
+        packages = {name: home.partition(".")[0] for name, home in self._homes.items()}
+        absent = {name for name in set(packages.values()) if name and not importlib.util.find_spec(name)}
+        return sorted(name for name, package in packages.items() if package not in absent)
+
+    def load(self, name: str) -> object:
+        """Import a public name, or a former one. This is the module's ``__getattr__``."""
+        if name not in self._homes:
+            return deprecated.moved_name(self._module.__name__, name)
+        value = getattr(importlib.import_module(self._homes[name], self._module.__package__), name)
+        setattr(self._module, name, value)
+        return value

@@ -1,0 +1,1 @@
+"""The commands of hasteward. Each folder is a plugin, on the hooks that every other plugin has."""

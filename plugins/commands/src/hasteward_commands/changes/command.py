@@ -1,0 +1,70 @@
+"""``hasteward get changes``."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import REPOSITORY
+from hasteward.config.setting import Kind, per_run
+from hasteward.domain.errors import ExitCode
+from hasteward_commands.kept.command import GET as GET_KEPT
+from hasteward_commands.kept.command import SERVER_SETTINGS
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.paint import Paint
+    from hasteward_commands.changes.request import ChangesData
+
+_SINCE = per_run("since", Kind.TEXT, "List changes after this time.", default="24 hours ago", metavar="TIME")
+_MIN_ROWS = per_run(
+    "min_rows",
+    Kind.INTEGER,
+    "List updates and deletions of at least this many rows.",
+    default=1000,
+    metavar="N",
+)
+
+
+def _text(data: ChangesData, _paint: Paint) -> Iterable[str]:
+    from hasteward.cli.common_text import flags
+    from hasteward.cli.render.units import moment, table
+
+    if not data.changes:
+        yield f"The logs show no such change since {moment(data.since)}. --since and --min-rows find more."
+        return
+    rows = [
+        (change.id, moment(change.time), change.action, change.subject, str(change.rows or "?"))
+        for change in data.changes
+    ]
+    yield from table(("ID", "TIME", "CHANGE", "OF", "ROWS"), rows, right=("ROWS",))
+    yield "To see how the moment before the last one is restored (--database and --table restore less):"
+    last = shlex.quote(data.changes[-1].id)
+    yield f"next: hasteward restore {flags(data.cluster)} --before {last} --dry-run"
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward_commands.changes.request import ChangesRequest
+
+    rows = inputs.settings.integer(_MIN_ROWS.name) or 1
+    return Work(ChangesRequest(inputs.cluster(), inputs.moment(_SINCE.name), rows), _text)
+
+
+COMMAND = Command(
+    _work,
+    "Reads the WAL or binlog, and lists the transactions that dropped or truncated something or changed many"
+    " rows. Row contents are never shown. To restore the state just before a transaction, run `hasteward"
+    " restore --before ID`.",
+    settings=(_SINCE, _MIN_ROWS, *SERVER_SETTINGS, *REPOSITORY),
+    exit_codes={
+        **GET_KEPT.exit_codes,
+        ExitCode.REFUSED: "the WAL or binlog is not available or cannot be read",
+    },
+    needs_repository=False,
+    notes={"backups_path": "Repository to name in the suggested restore command. It is not opened."},
+    data="hasteward_commands.changes.request:ChangesData",
+    examples=("hasteward get changes -c wiki", "hasteward get changes -c wiki --since 14:00 --min-rows 50"),
+    essential=("cluster", "namespace", "since", "min_rows"),
+)

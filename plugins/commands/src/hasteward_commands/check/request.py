@@ -1,0 +1,324 @@
+"""Check a repository: what is damaged, which backups are affected, and which can still be restored."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from hasteward.adapters.restic.program import program_name
+from hasteward.app.execution import Execution, launcher_of
+from hasteward.app.output.document import Result
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ErrorData
+from hasteward.domain.errors import ExitCode, HastewardError, Unproven
+from hasteward.domain.events import PhaseStarted, Progress
+from hasteward.domain.snapshots.damage import shorten_id
+from hasteward.domain.snapshots.listing import Snapshot, entries
+from hasteward.domain.units import counted
+from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.check.damage import (
+    DamagedBackup,
+    DamagedPart,
+    by_cluster,
+    find_damaged_backups,
+    orphaned_manifests,
+)
+from hasteward_commands.check.records import CheckRecords
+from hasteward_commands.check.rotation import EVERYTHING, NOTHING, Share, share_due, share_to_reread
+
+if TYPE_CHECKING:
+    from hasteward.adapters.restic.process import Launcher
+    from hasteward_commands.check.restic import AccessDamage, Findings
+
+_AGAIN = ", and the files in which damage was found before"
+
+
+@dataclass(frozen=True, slots=True)
+class DamagedBackupData(Result):
+    """A backup that cannot be restored. `lacks` is what is damaged or missing: a part of its ``data``, its
+    ``manifest``, the ``snapshot`` itself (then `id` is that of its manifest), or the repository's ``index``.
+    """
+
+    id: str
+    time: datetime
+    type: str
+    engine: str
+    namespace: str
+    cluster: str
+    path: str
+    lacks: str
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterBackupsData(Result):
+    """The number of `backups` of a cluster, and how many of them are `whole`. `newest` is the id of the
+    newest whole one, or empty.
+    """
+
+    engine: str
+    namespace: str
+    cluster: str
+    backups: int
+    whole: int
+    newest: str
+    time: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class ShareData(Result):
+    """The `parts` of the data that were read, out of this number. If there are none, only the structure was
+    checked.
+    """
+
+    parts: tuple[int, ...]
+    of: int
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryCheckData(Result):
+    """`whole` is true if there is no damage in the data that was `read`.
+
+    `findings` are restic's messages, and `next` says what to do. `clusters` shows how many backups each has
+    left. `last` is the time of the last check before this one that read data and found no damage.
+
+    `readAgain` is true if the files in which an earlier check found damage were read as well. `leftovers` is
+    the number of manifests without a backup that are no damage: those of runs that failed or have not ended.
+    """
+
+    repository: str
+    location: str
+    time: datetime
+    whole: bool
+    read: ShareData
+    last: datetime | None
+    findings: tuple[str, ...]
+    next: tuple[str, ...]
+    damaged: tuple[DamagedBackupData, ...]
+    clusters: tuple[ClusterBackupsData, ...]
+    read_again: bool = False
+    leftovers: int = 0
+
+    @property
+    def backups(self) -> int:
+        """The number of backups, whole or not."""
+        return sum(cluster.backups for cluster in self.clusters)
+
+    @property
+    def status(self) -> ExitCode:
+        """The exit status: UNPROVEN if anything is damaged."""
+        return ExitCode.OK if self.whole else ExitCode.UNPROVEN
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """An error that summarises the damage, or nothing if the repository is intact."""
+        if self.whole:
+            return ()
+        lost = f"{counted(len(self.damaged), 'backup')} cannot be restored"
+        error = Unproven(
+            f"the repository at {self.location} is damaged: {lost if self.damaged else self.findings[0]}",
+            hint="; ".join(self.next),
+            code="check.damaged",
+        )
+        return (error_data(error),)
+
+    def summarize(self) -> dict[str, Any]:
+        """Return a summary of the check for the Kubernetes operator."""
+        return {
+            "whole": self.whole,
+            "backups": self.backups,
+            "damaged": len(self.damaged),
+            "findings": self.findings,
+            "parts": len(self.read.parts),
+            "of": self.read.of,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class CheckRequest:
+    """Check the structure, and read a part of the data, so that daily checks read all of it within `days`.
+
+    With 0 days, no data is read. With `everything`, all data is read now.
+    """
+
+    command: ClassVar[str] = "check"
+    repository: RepositoryRequest
+    days: int = 30
+    everything: bool = False
+
+    def perform(self, run: Execution) -> RepositoryCheckData:
+        """Check the repository, and report the damage and the backups that it affects.
+
+        Files in which damage was found before are read again. The result is recorded in the repository;
+        nothing else is changed.
+        """
+        from hasteward_commands.check.restic import examine
+
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        with _explain_open_failure(self.repository.location):
+            info = repository.open()
+            launcher = launcher_of(repository)
+        before = repository.snapshots()
+        records = CheckRecords(run, repository, self.repository.stall_seconds, before)
+        share, again = self._shares(run, records)
+        what = f"the structure and {share} of the data" if share.parts else "the structure"
+        run.recorder.emit(
+            PhaseStarted("check", f"checking {what}{_AGAIN if records.packs else ''}", routine=True)
+        )
+        subsets = _subsets(share) + _subsets(again) or [""]
+        access, damage = examine(launcher, subsets, lambda count: run.recorder.emit(Progress("check", count)))
+        broken = _affected_snapshots(run, launcher, damage, before)
+        # a check that ended early has not shown that the damage of before is gone
+        finished = not (damage.undelivered or damage.no_index)
+        if not finished:
+            broken |= {entry.snapshot.id for entry in entries(before) if entry.damaged}
+        # list the snapshots again, because the manifest of a running backup is saved before the backup;
+        # leave out damaged ones, which this machine's cache may still have
+        snapshots = [
+            snapshot for snapshot in repository.snapshots() if snapshot.short_id not in damage.snapshots
+        ]
+        orphans = {shorten_id(manifest.id) for manifest in orphaned_manifests(snapshots)}
+        # If snapshot files are damaged, every orphaned manifest counts as a lost backup.
+        seen = orphans if damage.snapshots or not orphans else records.seen_manifests()
+        damaged_backups = find_damaged_backups(snapshots, broken, no_index=damage.no_index, seen=seen)
+        findings = (*_access_findings(access), *damage.messages)
+        is_intact = not findings and not damaged_backups
+        if is_intact:
+            records.record_clean_check(share, snapshots)
+        else:
+            records.record_damage(
+                damaged_backups, damage.suspects if finished else damage.suspects | records.packs
+            )
+        data = RepositoryCheckData(
+            repository=info.id,
+            location=info.location,
+            time=run.begun,
+            whole=is_intact,
+            read=ShareData(share.parts, share.of),
+            last=records.last,
+            findings=findings,
+            next=tuple(_repair_steps(info.location, access, damage, damaged_backups)),
+            damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
+            clusters=_cluster_summaries(snapshots, damaged_backups),
+            read_again=bool(records.packs),
+            leftovers=len(orphans - {shorten_id(backup.snapshot.id) for backup in damaged_backups}),
+        )
+        if is_intact and not data.backups:
+            run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
+        return data
+
+    def _shares(self, run: Execution, memory: CheckRecords) -> tuple[Share, Share]:
+        """Return the share of the data that is due, and an extra share to reread because of earlier damage.
+
+        If all data has to be reread, that is returned as the only share, so that nothing is read twice.
+        """
+        share = EVERYTHING if self.everything else share_due(run.begun, memory.last, self.days)
+        again = share_to_reread(memory.packs, share)
+        return (again, NOTHING) if again.whole else (share, again)
+
+
+def _subsets(share: Share) -> list[str]:
+    """Return a share's parts as values for restic's ``--read-data-subset``, such as ``3/30``."""
+    return [f"{part}/{share.of}" for part in share.parts]
+
+
+@contextmanager
+def _explain_open_failure(location: str) -> Iterator[None]:
+    """Turn a failure to open the repository into Unproven if damage to its config or keys is the cause."""
+    from hasteward_commands.check.restic import damage_preventing_open
+
+    try:
+        yield
+    except HastewardError as error:
+        if why := damage_preventing_open(error, location):
+            raise Unproven(
+                f"{why}: nothing in the repository can be restored until it is repaired",
+                hint="restore the file from a copy of the repository or a snapshot of its volume,"
+                " or with `hasteward recover` from a bucket with versioning",
+                code="check.closed",
+            ) from error
+        raise
+
+
+def _affected_snapshots(
+    run: Execution, launcher: Launcher, findings: Findings, snapshots: Iterable[Snapshot]
+) -> frozenset[str]:
+    """Return the ids of the snapshots that need damaged data. Without an index, no search is possible."""
+    if findings.no_index or not findings.messages:
+        return frozenset()
+    from hasteward_commands.check.affected_snapshots import affected
+
+    run.recorder.emit(PhaseStarted("damage", "looking for the backups that need damaged data"))
+    return affected(launcher, findings, {snapshot.id: snapshot.tree for snapshot in snapshots})
+
+
+def _access_findings(access: AccessDamage) -> Iterator[str]:
+    """Yield a message for each damaged key file and lock file."""
+    for key in access.keys:
+        yield f"key {key}: its file is damaged"
+    for lock in access.locks:
+        yield f"lock {lock}: its file is damaged, so no backup can begin"
+
+
+def _repair_steps(
+    location: str, access: AccessDamage, findings: Findings, backups: list[DamagedBackup]
+) -> Iterator[str]:
+    """Yield the steps by which the user can repair the damage, in the order in which to take them."""
+    restic = shlex.join([program_name(), "-r", location])
+    if access.keys:
+        yield "restore the file in keys/ from a copy of the repository, or remove it if nobody needs the key"
+    if access.locks:
+        yield f"when no other restic is running: {restic} unlock --remove-all"
+    if findings.undelivered:
+        yield "find out why the backend does not deliver these files, then check again: the rest was not read"
+    if findings.broken:
+        yield f"{restic} repair packs {' '.join(sorted(findings.broken))}"
+    elif findings.packs or findings.trees or (findings.no_index and not findings.undelivered):
+        yield f"{restic} repair index"
+    if findings.snapshots:
+        names = ", ".join(sorted(findings.snapshots))
+        yield f"restore these files in snapshots/ from a copy of the repository, or remove them: {names}"
+    if any(backup.lack is DamagedPart.DATA for backup in backups):
+        yield "then take a new backup, which also repairs older ones with data that the database still has"
+    if gone := [backup.snapshot.short_id for backup in backups if backup.lack is DamagedPart.SNAPSHOT]:
+        yield (
+            f"only a manifest is left of a backup ({', '.join(gone)}): where a prune was interrupted, or the"
+            " backup was removed on purpose, `hasteward prune` does the rest"
+        )
+
+
+def _damaged_data(backup: DamagedBackup) -> DamagedBackupData:
+    snapshot = backup.snapshot
+    tags = snapshot.tags
+    return DamagedBackupData(
+        id=snapshot.id,
+        time=snapshot.time,
+        type=tags.type,
+        engine=tags.engine,
+        namespace=tags.namespace,
+        cluster=tags.cluster,
+        path=snapshot.path,
+        lacks=backup.lack.value,
+    )
+
+
+def _cluster_summaries(
+    snapshots: list[Snapshot], damaged_backups: list[DamagedBackup]
+) -> tuple[ClusterBackupsData, ...]:
+    """Return, for each cluster, how many backups are intact and which of them is the newest."""
+    return tuple(
+        ClusterBackupsData(
+            engine=backups.engine,
+            namespace=backups.namespace,
+            cluster=backups.cluster,
+            backups=backups.count,
+            whole=len(backups.whole),
+            newest=backups.whole[0].id if backups.whole else "",
+            time=backups.whole[0].time if backups.whole else None,
+        )
+        for backups in by_cluster(snapshots, damaged_backups)
+    )

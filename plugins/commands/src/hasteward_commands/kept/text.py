@@ -1,0 +1,59 @@
+"""The text output of ``get kept`` and ``discard``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.common_text import dry_run
+from hasteward.cli.paint import Paint
+from hasteward.cli.render.units import table
+from hasteward.domain.restore.kept_data import KeptKind
+from hasteward.domain.units import short_age, size
+
+if TYPE_CHECKING:
+    from hasteward.ports.request import ClusterRequest
+    from hasteward_commands.kept.request import DiscardData, KeptListData, KeptRow
+
+
+def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
+    """Yield a table of the kept data, and the commands that remove it or resolve an unfinished restore."""
+    if not data.kept:
+        yield "There are no pre-restore copies."
+        return
+    yield from table(("NAME", "OF", "KIND", "RUN", "AGE", "SIZE"), [*map(_cells, data.kept)], right=("SIZE",))
+    incomplete = [row for row in data.kept if row.kind is KeptKind.INCOMPLETE]
+    for row in incomplete:
+        yield paint.warn(f"The restore of {row.name} has not ended. Run it again, or if the data is whole:")
+        yield f"next: {cluster.command('discard', '--mark', row.name)}"
+        if row.run:  # without the run's id, `undo` might undo a later restore of other data
+            yield "To undo that restore:"
+            yield f"next: {cluster.command('undo', row.run)}"
+    if len(incomplete) < len(data.kept):
+        yield "To free the space:"
+        yield f"next: {cluster.command('discard')}"
+
+
+def _cells(row: KeptRow) -> tuple[str, ...]:
+    since = "?" if row.age_seconds is None else short_age(row.age_seconds)
+    return row.name, row.of, row.kind, row.run or "?", since, size(row.size)
+
+
+def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
+    """Yield what was discarded and what was skipped, or the plan of a dry run."""
+    if not data.kept:
+        yield "There is nothing to discard."
+    elif data.dry_run:
+        yield from dry_run(data.plan, paint, token=True)
+    else:
+        for row in data.kept:
+            # for an unfinished restore, only the "incomplete" mark was removed, not the data
+            is_mark = row.kind is KeptKind.INCOMPLETE
+            description = f"the mark of {row.name}" if is_mark else f"{row.name} ({size(row.size)})"
+            yield f"{paint.good('Discarded')} {description}"
+        for skipped in data.skipped:
+            yield f"{paint.warn('Skipped')} {skipped.name}: {skipped.reason}"
+        if data.skipped:
+            names = [skipped.name for skipped in data.skipped]
+            yield "Stop what uses it, and save what was written to it. To remove it anyway:"
+            yield f"next: {cluster.command('discard', *names, '--force')}"

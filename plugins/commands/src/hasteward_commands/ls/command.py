@@ -1,0 +1,104 @@
+"""``hasteward ls``."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import STORE_CODES, Argument, Command, Work
+from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, PART, REPOSITORY, SNAPSHOT, VIA
+from hasteward.cli.shared.repository import SELECTING
+from hasteward.config.setting import Kind, per_run
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.domain.snapshots.listing import SnapshotFilter
+
+_LISTING_SETTINGS = (
+    per_run("recursive", Kind.BOOLEAN, "List recursively.", short="-R"),
+    per_run("match", Kind.TEXT, "List only names that contain this text, ignoring case.", metavar="TEXT"),
+    per_run("offset", Kind.INTEGER, "Skip the first N entries.", metavar="N"),
+    per_run("limit", Kind.INTEGER, "List at most N entries: 1000 by default, all with 0.", metavar="N"),
+)
+
+
+def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
+    """Return a filter for the backups that a restore with these settings would choose from.
+
+    Settings that are not given do not narrow the filter.
+    """
+    from hasteward.domain.capability import Capability
+    from hasteward.domain.cluster import ClusterRef
+    from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
+    from hasteward.pipelines.snapshots.dump_choice import dump_filter
+
+    engine_name, namespace, cluster = (
+        inputs.settings.text(setting.name) for setting in (ENGINE, NAMESPACE, NAME)
+    )
+    wanted = SnapshotFilter(engine_name.lower(), namespace, cluster, SnapshotType.BACKUP)
+    if engine := inputs.execution.plugins.engines.get(engine_name):
+        engine.require(Capability.DUMP)
+    if engine and namespace and cluster:
+        with contextlib.suppress(InvalidInput):  # the options leave the kind of data open
+            layout = engine.layout(inputs.settings.options())
+            wanted = dump_filter(layout, ClusterRef(engine_name, namespace, cluster), None)
+    return replace(wanted, selected=inputs.selection())
+
+
+def _complete_command(inputs: Inputs, repository_flags: tuple[str, ...], restore: str) -> str:
+    """Append this run's flags to the suggested `restore` command, so that it can be pasted.
+
+    If the cluster was only inferred from the snapshot (`inputs.assumed`), it is left out, so that the restore
+    checks its target itself. Only `repository_flags` and ``--config`` are added then.
+    """
+    from hasteward.cli.session import Session
+
+    if isinstance(inputs, Session) and inputs.assumed.isdisjoint({NAME.name, NAMESPACE.name, VIA.name}):
+        return inputs.console.complete(restore)
+    words = list(repository_flags)
+    for file in inputs.typed("config"):
+        words += ["--config", file]
+    return " ".join([restore, *map(shlex.quote, words)])
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward_commands.ls.request import LsRequest
+    from hasteward_commands.ls.text import listing
+
+    settings = inputs.settings
+    request = LsRequest(
+        wanted=_snapshot_filter(inputs),
+        repository=inputs.repository(),
+        snapshot=settings.text("snapshot"),
+        place=(*inputs.typed("database"), *inputs.words("name")),
+        recursive=settings.flag("recursive"),
+        match=settings.text("match"),
+        offset=settings.integer("offset") or 0,
+        limit=settings.integer("limit"),
+    )
+    complete = partial(_complete_command, inputs, request.repository.words)
+    return Work(request, partial(listing, asked=request, complete=complete))
+
+
+COMMAND = Command(
+    _work,
+    "NAME is a database, a database and a table, or the full path of a directory or file. The output ends"
+    " with the command that restores NAME. `ls` needs only the repository, and never prints rows or file"
+    " contents.",
+    settings=(SNAPSHOT, *_LISTING_SETTINGS, *PART, ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
+    arguments=(Argument("name", required=False, several=True),),
+    exit_codes={**STORE_CODES, ExitCode.UNPROVEN: "the stored data does not match its checksums"},
+    notes={**SELECTING, "database": "Database to list, as an alternative to NAME."},
+    needs_cluster=False,
+    backups_only=True,
+    data="hasteward_commands.ls.request:LsData",
+    examples=(
+        "hasteward ls -c shop orders --backups-path /backups",
+        "hasteward ls --snapshot 4f2a9c1e /srv/www --recursive --match logo --backups-path /backups",
+    ),
+    essential=("cluster", "namespace", "backups_path", "snapshot", "recursive", "match", "limit"),
+)

@@ -1,0 +1,83 @@
+"""The text output of `ls`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.units import Verbatim, moment, table
+from hasteward.domain.units import size
+from hasteward.kit.quoting import shell_word
+
+if TYPE_CHECKING:
+    from hasteward.cli.paint import Paint
+    from hasteward.domain.backups.contents import Item
+    from hasteward_commands.ls.request import LsData, LsRequest
+
+_SIZE_OF = {"dump": " in the backup", "disk": " on disk"}
+_OFFERS = {"as": "--as NAME restores it under another name.", "into": "--into DIR restores it elsewhere."}
+
+
+def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[[str], str]) -> Iterator[str]:
+    """Yield the snapshot, its entries, and the command that restores what is listed.
+
+    `complete` adds the flags of this run to a command.
+    """
+    cluster = data.cluster
+    entry = data.entry
+    yield f"{paint.bold(data.snapshot[:8])}  {moment(data.time)}  {cluster.namespace}/{cluster.name}"
+    # an entry that cannot contain others, such as a file, is listed itself
+    items = data.entries if entry.opens else (entry,)
+    if items:
+        yield from _item_table(items, full=asked.recursive)
+    else:
+        yield "No entries."
+    if len(data.entries) < data.total:
+        end = data.offset + len(data.entries)
+        next_page = f"; --offset {end} lists the next" if end < data.total else ""
+        yield f"{len(data.entries)} of {data.total} entries{next_page}."
+    yield from (f"note: {note}" for note in data.notes)
+    if entry.restore is None:
+        yield "It cannot be restored by itself." if entry.place else "`hasteward export` saves it as a file."
+        return
+    if asked.match and entry.opens:
+        yield "This restores ALL of it, not only what matches. For one entry, give its name to hasteward ls."
+    yield from (_OFFERS[name] for name in entry.offers if name in _OFFERS)
+    yield Verbatim(_restore_hint({"snapshot": data.snapshot[:8], **entry.restore}, complete))
+
+
+def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
+    """Yield a table of the items, without the columns that are empty in every row."""
+    titles = ("KIND", "SIZE", "MODIFIED", "NAME")
+    rows = [_row(item, full=full) for item in items]
+    used_columns = [column for column in range(len(titles)) if any(row[column] for row in rows)]
+    header = [titles[column] for column in used_columns]
+    cells = [[row[column] for column in used_columns] for row in rows]
+    yield from map(Verbatim, table(header, cells, right=("SIZE",)))
+
+
+def _restore_hint(settings: Mapping[str, object], complete: Callable[[str], str]) -> str:
+    """Return the line with the restore command for `settings`, followed by the flags that `complete` adds."""
+    arguments = []
+    # `complete` sees dummy values, because it would take a real name such as FILE for a placeholder.
+    dummy_command = "hasteward restore"
+    for name, setting in settings.items():
+        flag = f"--{name.replace('_', '-')}"
+        values = setting if isinstance(setting, tuple) else (setting,)
+        for value in map(str, values):
+            separator = "=" if value.startswith("-") else " "
+            arguments.append(f"{flag}{separator}{shell_word(value)}")
+            dummy_command += f" {flag} x"
+    added_flags = complete(dummy_command).removeprefix(dummy_command)
+    return f"Get it back: hasteward restore {' '.join(arguments)}{added_flags}"
+
+
+def _row(item: Item, *, full: bool) -> tuple[str, ...]:
+    """Return the item's kind, size, modification time and name. With `full`, the name is its whole path."""
+    name = " ".join(map(shell_word, item.place)) if full else shell_word(item.name)
+    return (
+        item.kind,
+        "-" if item.size is None else size(item.size) + _SIZE_OF.get(item.size_of, ""),
+        moment(item.modified) if item.modified else "",
+        f"{name}  ({item.note})" if item.note else name,
+    )

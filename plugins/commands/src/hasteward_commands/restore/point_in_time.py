@@ -1,0 +1,86 @@
+"""Restore a past moment from the database's logs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from hasteward.app import permissions
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import InvalidInput
+from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.recover.run import recover
+from hasteward.pipelines.snapshots.catalog import LATEST
+from hasteward.ports.drill import DrillOptions
+from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+from hasteward_commands.restore.guards import guarded_context
+from hasteward_commands.restore.request import PointInTimeData, RestoreData, RestoreRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PointInTimeRequest(RestoreRequest):
+    """Restore the moment `target` of the cluster itself. With `keep_server`, the recovered server stays, and
+    only the databases that `options` name are restored. `scratch` sets that server up.
+    """
+
+    target: RecoveryTarget
+    keep_server: bool = False
+    scratch: DrillOptions = field(default_factory=DrillOptions)
+
+    def __post_init__(self) -> None:
+        """Raise InvalidInput unless either ``--at`` or ``--before`` alone says what to restore."""
+        if not (self.target.time or self.target.before):
+            raise InvalidInput(
+                "a recovery needs a moment", hint="give --at or --before", code="setting.missing"
+            )
+        sources = {
+            "--at": self.target.time,
+            "--before": self.target.before,
+            "--snapshot": self.snapshot != LATEST,
+            "--from-cluster": self.options.from_cluster,
+            "--original-is-gone": self.options.original_is_gone,
+            "-i": self.options.instance is not None,
+        }
+        first, *others = (flag for flag, given in sources.items() if given)
+        if others:
+            raise InvalidInput(
+                f"{first} and {others[0]} exclude each other",
+                hint="omit one of them",
+                code="setting.conflict",
+            )
+
+    def perform(self, run: Execution) -> RestoreData:
+        """Recover the point in time in a scratch server, and restore a dump of that server."""
+        engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        permissions.require(
+            run, self.cluster, engine, Capability.RECOVER, Capability.RESTORE, repository=repository
+        )
+        recovery_options = RecoveryOptions(
+            self.target, keep=self.keep_server, scratch=self.scratch, force=self.options.force
+        )
+        with guarded_context(self.owner, run, self.cluster) as context:
+            history = ClusterHistory(engine, context, self.cluster.cluster, repository)
+            result = recover(history, self._parameters(run), recovery_options)
+        last_commit = result.last_commit
+        server = result.server
+        recovery = PointInTimeData(
+            at=_exact_timestamp(self.target.time) if self.target.time else None,
+            before=self.target.before,
+            last_commit=_exact_timestamp(last_commit.time) if last_commit else None,
+            last_commit_position=last_commit.position if last_commit else "",
+            expires=result.expires,
+            server=server.name if server else "",
+            connect=server.connect if server else "",
+        )
+        return replace(self._data(run, engine, result.restore), recovery=recovery)
+
+
+def _exact_timestamp(moment: datetime) -> str:
+    """Format a time as RFC 3339 in UTC, keeping its microseconds."""
+    return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")

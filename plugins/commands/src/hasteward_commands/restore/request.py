@@ -1,0 +1,216 @@
+"""Restore a proven snapshot."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from hasteward.adapters.lineage import default_lineage
+from hasteward.app import permissions
+from hasteward.app.output.document import Result, stamp
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.units import some_of
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
+from hasteward.ports.context import RestoreOptions
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands.restore.guards import guarded_context
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.plugins import Engine
+    from hasteward.ports.repository import Repository
+
+
+@dataclass(frozen=True, slots=True)
+class PointInTimeData(Result):
+    """The moment that was asked for, `at` or `before`, and the last commit that the data holds. Its snapshot
+    `expires`. `server` is the recovered server if it is kept, and `connect` the command that logs in to it.
+
+    `at` and `lastCommit` are in RFC 3339, to the microsecond, because they may be given to ``--at``.
+    """
+
+    at: str | None
+    before: str
+    last_commit: str | None
+    last_commit_position: str
+    expires: datetime | None
+    server: str
+    connect: str
+
+    def summarize(self) -> dict[str, Any]:
+        """Return the summary of this result that a Job reports to the operator."""
+        expires = stamp(self.expires) if self.expires else None
+        return {
+            "lastCommit": self.last_commit,
+            "lastCommitPosition": self.last_commit_position,
+            "expires": expires,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedObjectData(Result):
+    """An index, constraint or view that could not be created. Run `sql` in `database` to create it."""
+
+    database: str
+    kind: str
+    name: str
+    reason: str
+    sql: str
+
+    @property
+    def title(self) -> str:
+        """The object as messages name it."""
+        return f"{self.kind} {self.name} in {self.database}"
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreData(Result):
+    """What was restored, where the replaced data is kept, and what was checked.
+
+    `undo` is the command that undoes the restore, empty if that is not possible. `switched_off` names what
+    a copy does not run, each with the statement that switches it on. `untriaged` means that the engine
+    triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
+    `take_over` is the command that restores a copy again with nothing switched off, if its original is gone.
+    `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
+    `skipped` lists the objects that the restore went on without.
+    """
+
+    cluster: ClusterData
+    snapshot: str
+    restored: tuple[str, ...]
+    kept: tuple[str, ...]
+    checks: tuple[str, ...]
+    undo: str
+    seconds: float
+    dry_run: bool
+    plan: PlanData | None
+    switched_off: tuple[str, ...] = ()
+    untriaged: bool = False
+    manifest: str = ""
+    take_over: str = ""
+    recovery: PointInTimeData | None = None
+    skipped: tuple[SkippedObjectData, ...] = ()
+
+    @property
+    def status(self) -> ExitCode:
+        """The exit status: PARTIAL if an object was skipped."""
+        return ExitCode.PARTIAL if self.skipped else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """The error that explains the status PARTIAL, if any."""
+        if not self.skipped:
+            return ()
+        titles = some_of([skipped.title for skipped in self.skipped])
+        error = RunFailed(
+            f"all rows are restored, but without {titles}",
+            hint="remove the cause, then run the SQL that is listed for each skipped object",
+            code=OBJECTS_SKIPPED,
+        )
+        return (error_data(error),)
+
+    def summarize(self) -> dict[str, Any]:
+        """Return the summary of this result that a Job reports to the operator."""
+        if self.dry_run and self.plan:
+            return {"snapshot": self.snapshot, "manifest": self.manifest, **self.plan.summarize()}
+        summary: dict[str, Any] = {
+            "snapshot": self.snapshot,
+            "restored": self.restored,
+            "kept": self.kept,
+            "seconds": self.seconds,
+            "undo": self.undo,
+        }
+        if self.skipped:
+            summary["skipped"] = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
+        if self.recovery:
+            summary |= self.recovery.summarize()
+        return summary
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreRequest:
+    """Restore `snapshot`: an id, or ``latest``. `flags` are the command-line flags that repeat this restore,
+    for suggested commands; by default those of the cluster. `selection` is what the cluster's backups are
+    known to hold. `owner` is the DatabaseRestore that asks for it, as ``NAME/UID``.
+    """
+
+    command: ClassVar[str] = "restore"
+    cluster: ClusterRequest
+    repository: RepositoryRequest
+    snapshot: str = "latest"
+    options: RestoreOptions = field(default_factory=RestoreOptions)
+    flags: tuple[str, ...] | None = None
+    selection: Selection = WHOLE
+    owner: str = ""
+
+    def perform(self, run: Execution) -> RestoreData:
+        """Load the new data next to the live data, check it, and make it live in a single step."""
+        engine = run.engine(self.cluster, Capability.RESTORE)
+        cluster = self.cluster.cluster
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        permissions.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
+        if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
+            self._require_extract_privileges(run, engine, repository)
+        with guarded_context(self.owner, run, self.cluster) as context:
+            result = restore(engine, context, cluster, repository, self._parameters(run))
+            return self._data(run, engine, result)
+
+    def _parameters(self, run: Execution) -> RestoreParameters:
+        """Return the parameters for the restore pipeline. It is `agreed` by ``--yes`` or ``--confirm``."""
+        return RestoreParameters(
+            snapshot=self.snapshot,
+            options=self.options,
+            agreed=(run.confirmation.agreed or bool(run.confirmation.token)) and not run.dry_run,
+            command=self.cluster.command("restore", flags=self.flags),
+            lineage=default_lineage(),
+            selection=self.selection,
+        )
+
+    def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
+        """Convert the pipeline's result to the command's, and add the commands that may follow.
+
+        One undoes the restore. The other is for a copy of another cluster, whose events, jobs and
+        subscriptions were switched off: it restores the copy again with these running.
+        """
+        has_added_data = self.options.only_adds and self.options.keep_old and not result.dry_run
+        can_undo = (
+            (result.outcome.kept or has_added_data)
+            and not result.outcome.in_place
+            and engine.supports("put_back")
+        )
+        is_passive_copy = result.outcome.switched_off and self.options.is_copy and not self.options.only_adds
+        command = self.cluster.command("restore", flags=self.flags)
+        take_over = f"{command} --snapshot {result.snapshot[:8]} --original-is-gone"
+        return RestoreData(
+            cluster=ClusterData.of(self.cluster.cluster),
+            snapshot=result.snapshot,
+            restored=result.outcome.restored,
+            kept=result.outcome.kept,
+            checks=result.outcome.checks,
+            undo=self.cluster.command("undo", run.run.id) if can_undo else "",
+            seconds=result.seconds,
+            dry_run=result.dry_run,
+            plan=run.recorder.plan,
+            switched_off=result.outcome.switched_off,
+            untriaged=result.outcome.untriaged,
+            manifest=result.manifest,
+            take_over=take_over if is_passive_copy else "",
+            skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
+        )
+
+    def _require_extract_privileges(self, run: Execution, engine: Engine, repository: Repository) -> None:
+        """Check the extra privileges for converting captured files to a dump, if the snapshot needs that."""
+        layout = engine.layout(self.cluster.options)
+        instance = self.options.instance
+        cluster = self.cluster.cluster
+        entry = choose_dump(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
+        if is_capture(engine, entry):
+            permissions.require(run, self.cluster, engine, Capability.EXTRACT)

@@ -1,0 +1,69 @@
+"""The text output of `restore`."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from hasteward.cli.common_text import dry_run, flags
+from hasteward.cli.paint import Paint
+from hasteward.cli.render.units import moment, seconds
+from hasteward.domain.moment import format_moment
+
+if TYPE_CHECKING:
+    from hasteward.app.output.results import ClusterData
+    from hasteward_commands.restore.request import PointInTimeData, RestoreData
+
+#: how engines report a matching checksum; their other checks say something about the restored data
+_CHECKSUM = re.compile(r"digest verified|verified by (digest|restic)")
+
+
+def restore(
+    data: RestoreData, paint: Paint, *, has_triage: bool = True, verbose: bool = False
+) -> Iterable[str]:
+    """Yield what was restored, kept, checked and skipped, and the next commands; or the plan of a dry run.
+
+    `has_triage` says that the engine supports triage, which is then suggested. `verbose` adds the checksums.
+    """
+    if data.dry_run:
+        yield from dry_run(data.plan, paint, token=True)
+        if data.recovery and data.recovery.at:
+            yield (
+                f"For this very moment, give --at '{format_moment(datetime.fromisoformat(data.recovery.at))}'"
+            )
+        return
+    if data.recovery:
+        yield from _recovery(data.recovery, data.cluster, paint)
+    if not data.snapshot:
+        return
+    yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
+    yield from (f"  live now: {text}" for text in data.restored)
+    yield from (f"  kept:     {text}" for text in data.kept)
+    yield from (f"  checked:  {text}" for text in data.checks if verbose or not _CHECKSUM.search(text))
+    yield from (f"  off:      {text}" for text in data.switched_off)
+    for skipped in data.skipped:
+        yield f"  skipped:  {skipped.title}: {skipped.reason}"
+        # The SQL is not indented, because that would change its multi-line string literals.
+        yield from skipped.sql.splitlines()
+    if data.take_over:
+        yield f"This is a copy. If the original is gone for good, take its place: {data.take_over}"
+    if data.undo:
+        yield f"Undo it: {data.undo}"
+    if has_triage and not data.untriaged:
+        yield f"Look at it: hasteward triage {flags(data.cluster)}"
+
+
+def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:
+    """Yield how far a point-in-time recovery got, and how to use and remove the server if it is kept."""
+    if data.last_commit:
+        time = format_moment(datetime.fromisoformat(data.last_commit).astimezone())
+        yield f"{paint.good('Recovered')} up to the last commit, of {time}: {data.last_commit_position}"
+    if data.expires:
+        yield f"  its snapshot expires at {moment(data.expires)}"
+    if data.server:
+        yield f"The recovered server is kept. Log in: {data.connect}"
+        yield "To remove it:"
+        yield f"next: hasteward discard {shlex.quote(data.server)} {flags(cluster)}"

@@ -1,0 +1,210 @@
+"""What this machine knows besides Kubernetes: its named clusters, its jobs and its repositories."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from hasteward.app.output.results import ClusterData
+from hasteward.app.storage.contents import Listings, RepositoryContents, contents_of
+from hasteward.cli.diagnostics.explanations import no_cluster
+from hasteward.cli.inference.clusters import cluster_inputs, named_clusters
+from hasteward.cli.inputs import Inputs
+from hasteward.config.tables import Table
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshots.tags import text_tag
+from hasteward.plugins import Plugins
+from hasteward.ports.request import ClusterRequest
+from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
+from hasteward_commands.fleet.results import FleetClusterData
+from hasteward_commands.fleet.settings import repositories_of, stall_seconds
+from hasteward_commands.repositories.command import configured_repositories
+from hasteward_commands.status.results import ClusterStatusData
+from hasteward_commands.verify.archive_failures import failure_on_machine
+
+
+class LocalMachine:
+    """The clusters, jobs and repositories of this machine, read once.
+
+    `named` are the clusters by the names of their tables; the cluster at the top level of the file has the
+    name "". Only flags filter them, as with ``--fleet``. The plugins in `unasked` are not asked for evidence.
+    `only` is the value of ``--cluster``.
+    """
+
+    def __init__(self, inputs: Inputs, *, unasked: Collection[str] = (), only: str = "") -> None:
+        """Read the configured clusters, and gather the plugins' evidence and the failed native verifies.
+
+        The plugins named in `unasked` are left out. A configuration error becomes evidence too, so that ``get
+        status`` can still report everything else.
+        """
+        self._run = inputs.execution
+        self.only = only
+        self._fleet = repositories_of(inputs, configured_repositories(inputs)).narrowed(only)
+        self._inputs = inputs
+        self._listings = Listings(self._run, stall_seconds(inputs))
+        self._evidence = list(_broken_plugins(self._run.plugins))
+        self._summaries: dict[ClusterData, list[FleetClusterData]] = {}
+        self.named: dict[str, ClusterRequest] = {}
+        try:
+            self._read_named_clusters(inputs)
+        except HastewardError as error:
+            self._evidence.append(_configuration_problem("the configuration", error))
+        tables = {ClusterData.of(request.cluster): name for name, request in self.named.items()}
+        self._fleet = replace(self._fleet, tables=tables)
+        for plugin in self._run.plugins.loaded:
+            if plugin.name not in unasked:
+                self._evidence += plugin.call("evidence", inputs=inputs, listings=self._listings) or ()
+        for name, request in self.named.items():
+            flags = shlex.join(["-c", name]) if name else request.cluster.flags
+            if failure := failure_on_machine(request.cluster, flags):
+                self._evidence.append(Evidence(request.cluster, failure))
+        #: the names of the repositories that plugins have read for their evidence
+        self._used_by_plugins = {contents.name for contents in self._listings}
+
+    def _read_named_clusters(self, inputs: Inputs) -> None:
+        """Fill `named` with the configured clusters. A cluster with invalid settings becomes evidence."""
+        file = inputs.settings.file
+        clusters = named_clusters(inputs)
+        # Jobs also work on a cluster at the top of the file, which has no name of its own.
+        if "cluster" in file.values and file.tables.get("jobs"):
+            clusters[""] = cluster_inputs(Table(file, "clusters"), self._run)
+        if self.only and (selected := clusters.get(self.only)):
+            cluster = None if isinstance(selected, HastewardError) else selected.cluster().cluster
+            self._fleet = self._fleet.narrowed(self.only, cluster)
+            if cluster is None or self._fleet.shows(cluster):
+                clusters = {self.only: selected}
+        for name, inputs_or_error in clusters.items():
+            if isinstance(inputs_or_error, HastewardError):
+                self._evidence.append(_configuration_problem(f"cluster {name}", inputs_or_error))
+                continue
+            request = inputs_or_error.cluster()
+            if self._fleet.shows(request.cluster):
+                self.named[name] = request
+        if file.tables.get("jobs"):
+            self._run.plugins.require("jobs", "judging the jobs of the configuration file")
+
+    def selects(self, cluster: ClusterRef) -> bool:
+        """Return whether ``--cluster`` selects this cluster, or was not given."""
+        return not self.only or self._fleet.shows(cluster)
+
+    def evidence(self, listed: Collection[ClusterRef | str] | None) -> list[Evidence]:
+        """Return the plugins' evidence, and what the repositories show about our clusters.
+
+        Our clusters are the configured ones, and those `listed` in Kubernetes (None without Kubernetes). A
+        repository may serve only other machines, so its own problems, such as damage, count only if it has
+        backups of our clusters or a plugin has read it, as for a job. On a database host where no plugin has
+        read any repository, all repositories count.
+        """
+        now = self._run.clock.now()
+        evidence = list(self._evidence)
+        ours = {str(cluster) for cluster in listed or ()}
+        ours |= {str(request.cluster) for request in self.named.values()}
+        # `via` is set for a cluster outside Kubernetes.
+        is_host = listed is None or any(request.via for request in self.named.values())
+        all_repositories_count = is_host and not self._used_by_plugins
+        for contents in self._repositories():
+            names = [name for name in contents.backups if name in ours or _is_scheduled_here(contents, name)]
+            rows = [self._fleet.cluster(contents, name, now) for name in names]
+            for row in rows:
+                self._summaries.setdefault(row.data.cluster, []).append(row.data)
+            from_backups = [row.evidence for row in rows]
+            evidence += self._without_job_schedules(from_backups)
+            if names or contents.name in self._used_by_plugins or all_repositories_count:
+                evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
+            elif contents.unread:
+                self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
+        return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
+
+    def with_last_backup(self, row: ClusterStatusData) -> ClusterStatusData:
+        """Add the times of the cluster's newest backups, from the repositories that `evidence` has read."""
+        summaries = self._summaries.get(row.cluster, ())
+        proven = [summary.last_proven for summary in summaries if summary.last_proven]
+        verified = [summary.last_verified for summary in summaries if summary.last_verified]
+        return replace(row, last_backup=max(proven, default=None), last_verified=max(verified, default=None))
+
+    def explain(self, error: HastewardError) -> None:
+        """Change the `error` "no kubeconfig" into "no cluster found", if the user has not asked for
+        Kubernetes.
+
+        On a plain host, advice about a kubeconfig would mislead.
+        """
+        if not self._inputs.without_kubernetes:
+            return
+        selected = "/".join(part for part in (self._fleet.engine, self._fleet.namespace) if part)
+        pattern = f"{selected}/{self.only or '*'}" if selected else self.only
+        error.message, error.hint = no_cluster(self._inputs, pattern)
+        if self._fleet.repositories:
+            error.hint += "\nfor the backups of all machines: hasteward get status --fleet"
+            error.hint = error.hint.lstrip()
+
+    def _repositories(self) -> Iterator[RepositoryContents]:
+        """Yield the contents of each repository that is configured or that a plugin has read.
+
+        A repository with invalid settings is yielded as unread.
+        """
+        configured = self._fleet.repositories
+        self._listings.read(
+            request for request in configured.values() if not isinstance(request, HastewardError)
+        )
+        yield from self._listings
+        for name, error in configured.items():
+            if isinstance(error, HastewardError):
+                yield contents_of(self._run, name, error)
+
+    def _without_job_schedules(self, from_backups: Sequence[Evidence]) -> Iterator[Evidence]:
+        """Yield the evidence from backups, without the schedules that a job on this machine reports too.
+
+        The job's current schedule counts, not the schedule that its last backup has recorded.
+        """
+        reported = set()
+        for item in self._evidence:
+            for fact in item.facts:
+                if isinstance(fact, Scheduled):
+                    reported.add((item.subject, fact.repository, fact.last))
+        for item in from_backups:
+            facts = []
+            for fact in item.facts:
+                if isinstance(fact, Scheduled) and (item.subject, fact.repository, fact.last) in reported:
+                    continue
+                facts.append(fact)
+            yield Evidence(item.subject, tuple(facts))
+
+
+def _is_scheduled_here(contents: RepositoryContents, name: str) -> bool:
+    """Return whether this host has made the last scheduled backup of the cluster `name`.
+
+    This finds the backups of a crontab, and of a job whose cluster is no longer in the configuration file.
+    """
+    scheduled = (entry.snapshot for entry in contents.backups[name] if entry.snapshot.tags.schedule)
+    last = next(scheduled, None)
+    return last is not None and not last.copied and last.tags.host == text_tag(os.uname().nodename)
+
+
+def _configuration_problem(what: str, error: HastewardError) -> Evidence:
+    """Return the evidence that `what`, a part of the configuration, is invalid and could not be assessed."""
+    fact = Obstacle(
+        about="configuration",
+        code=error.code,
+        summary=f"{what} cannot be used",
+        text=error.message,
+        next="hasteward doctor",
+        unread=True,
+    )
+    return Evidence("", (fact,))
+
+
+def _broken_plugins(plugins: Plugins) -> Iterator[Evidence]:
+    """Yield evidence for each plugin that failed to load, as its guards, clusters and evidence are missing.
+
+    Engines are left out, because a broken engine is reported through its clusters.
+    """
+    for broken in plugins.broken:
+        if not broken.is_engine:
+            summary = f"plugin {broken.name} cannot be loaded"
+            fact = Obstacle(
+                "plugin", "plugin.broken", summary, broken.reason, "hasteward plugins", unread=True
+            )
+            yield Evidence("", (fact,))

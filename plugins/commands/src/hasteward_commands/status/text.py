@@ -1,0 +1,269 @@
+"""The text output of `get status`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import astuple
+from datetime import datetime
+from itertools import groupby
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.hints import indented_hint
+from hasteward.cli.render.prometheus import gauge
+from hasteward.cli.render.units import moment, table
+from hasteward.domain.units import short_age
+from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
+from hasteward_commands.fleet import text as fleet_text
+from hasteward_commands.status.reasons import UNLISTED
+from hasteward_commands.triage.state import TriageState
+
+if TYPE_CHECKING:
+    from hasteward.app.output.promises import ClusterPolicyData
+    from hasteward.cli.paint import Paint
+    from hasteward_commands.status.reasons import ReasonData
+    from hasteward_commands.status.results import ClusterStatusData, StatusData
+
+_HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS")
+_MEMBER_HEADER = ("HEALTHY", "PRIMARY")
+_SCHEDULE_HEADER = ("LAST BACKUP", "VERIFIED", "NEXT RUN")
+_WIDE_HEADER = ("POLICY", "MODE")
+#: the codes of the reasons that the fleet's table and the lines below it already show
+_SHOWN_BY_FLEET = {
+    "backup.late",
+    "backup.missing",
+    "copy.late",
+    DAMAGED,
+    "repository.empty",
+    "repository.unread",
+}
+
+
+def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
+    """Yield a line for each cluster, the reasons with their commands, and what is not covered or listed."""
+    if data.fleet is not None:
+        gaps = {(reason.cluster, reason.repository) for reason in data.reasons if reason.about == GAP}
+        yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide, gaps=gaps)
+        reasons = [reason for reason in data.reasons if reason.code not in _SHOWN_BY_FLEET]
+        yield from _reason_lines(reasons, data, paint)
+        return
+    if data.clusters:
+        yield from _table(data, paint, wide=wide)
+    elif any(engine.asked for engine in data.unlisted):
+        yield "The clusters could not be listed."
+    else:
+        yield "No cluster was found."
+    shown_as_unlisted = {(UNLISTED, engine.reason) for engine in data.unlisted}
+    reasons = [reason for reason in data.reasons if (reason.code, reason.message) not in shown_as_unlisted]
+    yield from _reason_lines(reasons, data, paint)
+    yield from _policy_warnings(data, paint)
+    yield from _uncovered_lines(data, paint)
+    yield from _unlisted_lines(data, paint)
+
+
+def _uncovered_lines(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a line for everything that no backup covers. Consecutive lines share their hint."""
+    for command, group in groupby(data.uncovered, lambda uncovered: uncovered.next):
+        for uncovered in group:
+            yield f"{paint.warn('not covered')} {uncovered.name}: {uncovered.message}"
+        yield from indented_hint(command)
+
+
+def _unlisted_lines(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a line for each engine whose clusters are not listed, and then each distinct hint."""
+    for engine in data.unlisted:
+        # Only a failed attempt is a warning. An engine that cannot list clusters was not `asked`.
+        mark = paint.warn if engine.asked else paint.dim
+        yield f"{mark('not listed')} {engine.engine}: {engine.reason}"
+    for hint in dict.fromkeys(engine.next for engine in data.unlisted if engine.next):
+        yield f"  hint: {hint}"
+
+
+def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
+    """Return the table of clusters. The columns for members and schedules appear only if they are of use."""
+    # The reasons are sorted worst first, so in reverse the worst is stored last.
+    worst_reasons = {reason.cluster: reason for reason in reversed(data.reasons)}
+    shows_members = not all(_is_only_backed_up(row) for row in data.clusters)
+    shows_schedule = wide or any(row.policy or row.last_backup for row in data.clusters)
+    header = list(_HEADER)
+    if shows_members:
+        header += _MEMBER_HEADER
+    if shows_schedule:
+        header += _SCHEDULE_HEADER
+    if wide:
+        header += _WIDE_HEADER
+    rows = []
+    for row in data.clusters:
+        state, reason = _status_cells(row, worst_reasons.get(row.cluster), paint)
+        cells = [row.cluster.namespace, row.cluster.name, row.cluster.engine, state]
+        if shows_members:
+            cells += _member_cells(row)
+        if shows_schedule:
+            cells += _schedule_cells(row, data.time, wide=wide)
+        if wide:
+            cells += _policy_cells(row.policy)
+        rows.append((*cells, reason))
+    return table((*header, "REASON"), rows)
+
+
+def _is_only_backed_up(row: ClusterStatusData) -> bool:
+    """Return whether the row is data that this machine backs up but does not triage, such as a directory.
+
+    Such a row has no members and no health, so the table shows only whether it is protected by backups.
+    """
+    if row.state != TriageState.UNTRIAGED:
+        return False
+    if row.policy:
+        # A BackupPolicy in Kubernetes has a name. The schedule of a job or a crontab has none.
+        return not row.policy.name
+    name_in_configuration = row.table
+    return bool(name_in_configuration)
+
+
+def _status_cells(row: ClusterStatusData, worst: ReasonData | None, paint: Paint) -> tuple[str, str]:
+    """Return the cells STATUS and REASON, from the cluster's `worst` reason or else from its triage.
+
+    A cluster that is only backed up has no health, so its status says whether it is protected.
+    """
+    # A health problem is shown further down in the triage's own words, if the triage has given any.
+    if worst and (worst.about != HEALTH or not row.reason):
+        state = row.state
+        if _is_only_backed_up(row):
+            state = "unknown" if worst.unread else "at-risk"
+        return paint.warn(state), paint.bad(worst.summary)
+    if _is_only_backed_up(row):
+        state = paint.good("protected") if row.policy else paint.dim("unscheduled")
+        return state, ""
+    marks: dict[str, Callable[[str], str]] = {
+        TriageState.HEALTHY: paint.good,
+        TriageState.UNHEALTHY: paint.bad,
+        TriageState.SPLIT_BRAIN: paint.bad,
+        TriageState.UNTRIAGED: paint.dim,
+    }
+    mark = marks.get(row.state, paint.warn)
+    # `triage` shows all the reasons.
+    first_reason = row.reason.partition("; ")[0]
+    return mark(row.state), first_reason
+
+
+def _reason_lines(reasons: Sequence[ReasonData], data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a paragraph for each reason, without repeating the table or an earlier hint."""
+    broken_promises = {(broken.cluster, broken.obstacle) for broken in data.broken}
+    in_table = {(row.cluster, f"health.{row.state}") for row in data.clusters}
+    shown_hints: set[str] = set()
+    for reason in reasons:
+        key = (reason.cluster, reason.code)
+        if key in in_table:
+            yield f"Look at it: {reason.next}"
+            continue
+        if reason.cluster and reason.code == "repository.unread":
+            continue  # the repository has the same reason
+        yield from _reason_heading(reason, paint, is_broken_promise=key in broken_promises)
+        if reason.last_good:
+            what = "backup" if reason.about == GAP else reason.about
+            yield f"  last good {what}: {moment(reason.last_good)}"
+        yield f"  next: {reason.next}"
+        if reason.hint not in shown_hints:
+            yield from indented_hint(reason.hint)
+            shown_hints.add(reason.hint)
+
+
+def _reason_heading(reason: ReasonData, paint: Paint, *, is_broken_promise: bool) -> Iterable[str]:
+    """Yield the lines that name the cluster or repository of a reason, and say what has happened."""
+    cluster = reason.cluster
+    message = " ".join(reason.message.split())
+    repository = f"repository {reason.repository}" if reason.repository else ""
+    subject = f"{cluster.namespace}/{cluster.name}" if cluster else repository
+    if is_broken_promise:
+        yield f"{paint.bad('not kept')} {subject}: {message}"
+        return
+    heading = paint.bad(reason.summary)
+    if subject:
+        heading = f"{subject}: {heading}"
+    if cluster and repository:
+        heading += f" ({repository})"
+    yield heading
+    yield f"  {message}"
+
+
+def metrics(data: StatusData) -> Iterable[str]:
+    """Yield the reasons for attention as a Prometheus gauge and, with ``--fleet``, the fleet's figures."""
+    if data.fleet:
+        yield from fleet_text.metrics(data.fleet)
+    label_names = ("engine", "namespace", "cluster", "repository", "about", "code")
+    # Several reasons can have the same labels, which must appear only once.
+    samples = {}
+    for reason in data.reasons:
+        cluster = astuple(reason.cluster) if reason.cluster else ("", "", "")
+        label_values = (*cluster, reason.repository, reason.about, reason.code)
+        labels = dict(zip(label_names, label_values, strict=True))
+        samples[label_values] = (labels, 1)
+    name = "fleet_needs_attention" if data.fleet else "needs_attention"
+    yield from gauge(name, "1 for each reason why a person is needed.", samples.values())
+
+
+def _policy_warnings(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield warnings about policies: invalid values, clusters without an operator, and unjudged tasks."""
+    unmanaged = []
+    for row in data.clusters:
+        if not row.policy:
+            continue
+        name = f"{row.cluster.namespace}/{row.cluster.name}"
+        for problem in row.policy.problems:
+            yield f"{paint.warn('policy')} {name}: {problem}"
+        if row.policy.next_run and not row.policy.managed:
+            unmanaged.append(name)
+    if unmanaged:
+        names = ", ".join(unmanaged)
+        yield f"{paint.warn('no operator')} has taken over {names}: the next run will not start by itself"
+    if data.unjudged:
+        yield f"{paint.dim('not judged')} prunes and checks: {data.unjudged}"
+
+
+def _member_cells(row: ClusterStatusData) -> tuple[str, str]:
+    """Return the cells HEALTHY and PRIMARY."""
+    count = "-" if row.members is None else f"{row.healthy}/{row.members}"
+    return count, ", ".join(row.primaries) or "-"
+
+
+def _schedule_cells(row: ClusterStatusData, now: datetime, *, wide: bool) -> tuple[str, str, str]:
+    """Return the cells LAST BACKUP, VERIFIED and NEXT RUN."""
+    policy = row.policy
+    if policy is None:
+        last_backup = _last_run_cell(row.last_backup, None, now, wide=wide)
+        return last_backup, _last_run_cell(row.last_verified, None, now, wide=wide), "-"
+    return (
+        _last_run_cell(policy.last_backup, policy.last_native_backup, now, wide=wide),
+        _last_run_cell(policy.last_verified, policy.last_native_verified, now, wide=wide),
+        _next_run_cell(policy, now, wide=wide),
+    )
+
+
+def _last_run_cell(dump: datetime | None, native: datetime | None, now: datetime, *, wide: bool) -> str:
+    """Format the last runs of the methods dump and native as ages or, if `wide`, as times."""
+    texts = []
+    for time, suffix in ((dump, ""), (native, " (native)")):
+        if time:
+            text = moment(time) if wide else short_age((now - time).total_seconds())
+            texts.append(text + suffix)
+    return ", ".join(texts) or "-"
+
+
+def _next_run_cell(policy: ClusterPolicyData, now: datetime, *, wide: bool) -> str:
+    """Format the next command with the time left until it runs or, if `wide`, with its time."""
+    if policy.suspended:
+        return "suspended"
+    if policy.next_run is None:
+        return "-"
+    if wide:
+        return f"{policy.next_command} {moment(policy.next_run)}"
+    if policy.next_run < now:
+        return f"{policy.next_command} is due"
+    time_left = short_age((policy.next_run - now).total_seconds())
+    return f"{policy.next_command} in {time_left}"
+
+
+def _policy_cells(policy: ClusterPolicyData | None) -> tuple[str, str]:
+    """Return the cells POLICY and MODE."""
+    if policy is None:
+        return "-", "-"
+    return policy.name or "-", policy.mode or "-"

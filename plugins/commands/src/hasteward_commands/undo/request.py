@@ -1,0 +1,86 @@
+"""Undo an unfinished repair, or the last restore."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from hasteward.app import permissions
+from hasteward.app.output.document import Result
+from hasteward.app.output.results import ClusterData, PlanData
+from hasteward.domain.errors import InvalidInput
+from hasteward.pipelines.undo.run import capabilities, needed_capabilities, undo
+from hasteward.ports.request import ClusterRequest
+from hasteward_commands.restore.guards import guarded_context
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class UndoData(Result):
+    """What was undone. `run` is the run that was undone, empty if there was none. `kept` says where the data
+    is that was live until then. `untriaged` means that the engine triages other clusters, but not this one.
+    """
+
+    cluster: ClusterData
+    run: str
+    undone: tuple[str, ...]
+    kept: tuple[str, ...]
+    dry_run: bool
+    plan: PlanData | None
+    untriaged: bool = False
+
+    def summarize(self) -> dict[str, Any]:
+        """Return the summary of this result that a Job reports to the operator."""
+        if self.dry_run and self.plan:
+            return self.plan.summarize()
+        return {"restored": self.undone, "kept": self.kept}
+
+
+@dataclass(frozen=True, slots=True)
+class UndoRequest:
+    """Undo an unfinished repair, or the last restore. `run_id` selects an earlier run. `owner` is the
+    DatabaseRestore that asks for it, as ``NAME/UID``. `force` lifts a fence that protects data.
+    """
+
+    command: ClassVar[str] = "undo"
+    cluster: ClusterRequest
+    run_id: str = ""
+    owner: str = ""
+    force: bool = False
+
+    def perform(self, run: Execution) -> UndoData:
+        """Undo the repair or restore. Raises Refused if it has passed a step that cannot be undone."""
+        engine = run.engine(self.cluster)
+        cluster = self.cluster.cluster
+        if not capabilities(engine):
+            raise InvalidInput(
+                f"engine {engine.info.name} does not support undo: it cannot put back what a restore has"
+                " replaced, and makes no repairs",
+                hint="hasteward get backups   # restore an earlier one with --snapshot ID",
+                code="engine.unsupported",
+            )
+        context = run.context(self.cluster)
+        if len(capabilities(engine)) > 1 and context.via is None:
+            # The engine undoes both repairs and restores. Finding out which is needed takes the API server.
+            permissions.connect(context.kubernetes, cluster.namespace)
+        permissions.require(run, self.cluster, engine, *needed_capabilities(engine, context, cluster))
+        with guarded_context(self.owner, run, self.cluster) as guarded:
+            result = undo(engine, guarded, cluster, self.run_id, force=self.force)
+        lookup_error = result.unseen
+        if lookup_error is not None:
+            # the check for a restore failed, so "nothing to undo" could be false
+            lookup_error.message = f"cannot tell whether there is a restore to undo: {lookup_error.message}"
+            raise lookup_error
+        if not result.run and not engine.supports("put_back"):
+            run.warn("undo.not_seen", f"engine {engine.info.name} undoes only repairs, not restores")
+        return UndoData(
+            cluster=ClusterData.of(cluster),
+            run=result.run,
+            undone=result.undone,
+            kept=result.kept,
+            dry_run=result.dry_run,
+            plan=run.recorder.plan,
+            untriaged=result.untriaged,
+        )

@@ -1,0 +1,29 @@
+"""The text output of `undo`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.common_text import dry_run, flags
+from hasteward.cli.paint import Paint
+
+if TYPE_CHECKING:
+    from hasteward_commands.undo.request import UndoData
+
+
+def undo(data: UndoData, paint: Paint, *, has_triage: bool = True) -> Iterable[str]:
+    """Yield what was undone and which data is kept, or the plan of a dry run.
+
+    `has_triage` says that the engine supports triage, which is then suggested.
+    """
+    if data.dry_run:
+        yield from dry_run(data.plan, paint, token=True)
+    elif not data.run:
+        yield "There is nothing to undo: no repair is unfinished, and there is no pre-restore copy."
+    else:
+        yield f"{paint.good('Undone')}: all changes of run {data.run}"
+        yield from (f"  {text}" for text in data.undone)
+        yield from (f"  kept: {text}" for text in data.kept)
+    if has_triage and not (data.dry_run or data.untriaged):
+        yield f"Look at it: hasteward triage {flags(data.cluster)}"

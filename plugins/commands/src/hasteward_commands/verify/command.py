@@ -1,0 +1,167 @@
+"""``hasteward verify``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import WORK_CODES, Command, Verbosity, Work
+from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
+from hasteward.config.setting import Kind, Setting, lasting
+from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward_commands.restore.command import AS_SUPERUSER, PARALLEL
+from hasteward_commands.restore.scratch import (
+    PROGRAMS,
+    SCRATCH_SETTING,
+    SCRATCH_STORAGE_CLASS,
+    scratch_options,
+)
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.paint import Paint
+    from hasteward_commands.verify.request import VerifyData
+
+SCRATCH_NAMESPACE = lasting(
+    "scratch_namespace", Kind.TEXT, "Namespace for the pod of the scratch server.", metavar="NAME"
+)
+SCRATCH_IMAGE = lasting(
+    "scratch_image",
+    Kind.TEXT,
+    "Image of the scratch server. Default: the cluster's image.",
+    metavar="IMAGE",
+)
+SCRATCH_PULL_SECRET = lasting(
+    "scratch_pull_secret",
+    Kind.LIST,
+    "Image pull Secret in the scratch namespace; may be repeated.",
+    metavar="NAME",
+)
+SCRATCH_USER = lasting(
+    "scratch_user",
+    Kind.INTEGER,
+    "User id of the scratch server's pod. Default: the same as in the cluster's pods.",
+    metavar="UID",
+)
+#: this setting has no variable, because that would also change what the Jobs of a policy verify
+VERIFY_METHOD = Setting(
+    "verify_method",
+    Kind.CHOICE,
+    "`dump`: restore a snapshot of the repository; `native`: recover from the database's own archive.",
+    short="-m",
+    default="dump",
+    choices=("dump", "native"),
+    spelled="--method",
+)
+
+
+def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
+    """Yield the verdict of the restore test with any differences, then the results of the other series."""
+    from hasteward.cli.common_text import dry_run
+    from hasteward.domain.moment import format_moment
+    from hasteward.domain.units import duration
+
+    about = f"Snapshot {data.snapshot[:8]}"
+    match data.verdict:
+        case None:
+            yield from dry_run(data.plan, paint)
+        case "verified" if data.last_commit:
+            took = duration(data.restore_seconds)
+            yield f"The archive is {paint.good('verified')}: recovered in {took}, and all data can be read"
+            yield f"  last commit: {format_moment(data.last_commit.astimezone())}"
+        case "verified":
+            took = duration(data.restore_seconds)
+            yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"
+        case "sealed":
+            yield f"{about} {paint.warn('loads, sealed')}: without unseal keys its content cannot be compared"
+        case _:
+            yield f"{about} {paint.bad('differs')} from what was dumped:"
+            yield from (f"  {text}" for text in data.differences)
+    yield from (f"Of {other}" for other in data.others)
+
+
+def _is_verified(data: VerifyData) -> bool:
+    return data.verdict == "verified"
+
+
+def _work(inputs: Inputs) -> Work:
+    """Build the request to test a snapshot, or with ``--method native`` the database's own archive."""
+    from hasteward_commands.verify.request import VerifyRequest
+
+    settings = inputs.settings
+    options = replace(
+        scratch_options(settings),
+        namespace=settings.text("scratch_namespace"),
+        image=settings.text("scratch_image"),
+        user=settings.integer("scratch_user"),
+        pull_secrets=settings.items("scratch_pull_secret"),
+    )
+    snapshot = settings.text("snapshot")
+    instance = settings.integer("instance")
+    if settings.text(VERIFY_METHOD.name) == "native":
+        from hasteward_commands.verify.native import NativeVerifyRequest
+
+        if inputs.typed("snapshot") or instance is not None:
+            raise InvalidInput(
+                "--method native tests the database's own archive, not a snapshot",
+                hint="omit --snapshot and -i",
+                code="setting.conflict",
+            )
+        repository = inputs.repository() if settings.text("backups_path") else None
+        native = NativeVerifyRequest(inputs.cluster(), repository, options)
+        return Work(native, _text, verbosity=Verbosity.BRIEF, is_all_well=_is_verified)
+    request = VerifyRequest(
+        inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()
+    )
+    return Work(request, _text, verbosity=Verbosity.BRIEF, is_all_well=_is_verified)
+
+
+COMMAND = Command(
+    _work,
+    "Restores the snapshot into a temporary, isolated server (the scratch server), dumps it again, and"
+    " compares the dumps. The live database is not touched. The result is stored in the repository.",
+    settings=(
+        SNAPSHOT,
+        VERIFY_METHOD,
+        SCRATCH_NAMESPACE,
+        SCRATCH_IMAGE,
+        SCRATCH_PULL_SECRET,
+        SCRATCH_STORAGE_CLASS,
+        SCRATCH_USER,
+        SCRATCH_SETTING,
+        PROGRAMS,
+        AS_SUPERUSER,
+        PARALLEL,
+        *SELECTION,
+        *CLUSTER,
+        *REPOSITORY,
+    ),
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.DEPENDENCY: "the restore test could not run, and the error says what is missing",
+        ExitCode.UNPROVEN: "the backup does not load, or the restored data differs from what was dumped",
+    },
+    notes={
+        "instance": "Verify the diverged dump of this member.",
+        "database": "Test the newest backup that contains this database.",
+        "exclude_database": "Let `latest` select a backup that excludes this database.",
+        "exclude_table_data": "Let `latest` select a backup that excludes the rows of these tables.",
+    },
+    needs_repository=lambda settings: settings.text(VERIFY_METHOD.name) == "dump",
+    data="hasteward_commands.verify.request:VerifyData",
+    examples=(
+        "hasteward verify -c shop",
+        "hasteward verify -c shop -n db --scratch-namespace restore-tests",
+    ),
+    job=True,
+    essential=(
+        "cluster",
+        "namespace",
+        "backups_path",
+        "snapshot",
+        "programs",
+        "scratch_namespace",
+        "verify_method",
+    ),
+)

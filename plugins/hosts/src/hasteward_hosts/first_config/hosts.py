@@ -1,0 +1,102 @@
+"""Find the hosts whose backups a repository holds."""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from hasteward.app.output.document import Result
+from hasteward.domain.backups.history import retirements
+from hasteward.domain.backups.naming import name_of
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.snapshots.tags import tag_text
+from hasteward.domain.units import some_of
+from hasteward_commands.fleet.rules import unretired
+
+
+@dataclass(frozen=True, slots=True)
+class HostData(Result):
+    """A machine that has made backups of these `clusters`, the `last` one at this time."""
+
+    name: str
+    clusters: tuple[str, ...]
+    last: str
+
+    def __str__(self) -> str:
+        return f"{self.name}: {some_of(self.clusters)} (until {self.last[:16].replace('T', ' ')} UTC)"
+
+
+@dataclass(frozen=True, slots=True)
+class BackedUpHost:
+    """A machine, with a list of backups for each of its clusters. Each list's first is the one to restore."""
+
+    name: str
+    clusters: Sequence[Sequence[SnapshotEntry]]
+    #: the clusters that another host backs up now, each with that host's name
+    moved: Mapping[str, str]
+
+    @property
+    def data(self) -> HostData:
+        """The host's summary for the command's result: its clusters, and the time of its last backup."""
+        last = max(entry.snapshot.time for backups in self.clusters for entry in backups)
+        names = sorted(backups[0].snapshot.tags.cluster for backups in self.clusters)
+        return HostData(self.name, tuple(names), f"{last:%Y-%m-%dT%H:%M:%SZ}")
+
+
+def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) -> list[BackedUpHost]:
+    """Group the usable backups by host. A cluster belongs to the host that backed it up last.
+
+    Retired clusters are left out. So are the backups of policies and of the engines in `kubernetes_only`,
+    because pods are not hosts.
+    """
+    clusters: dict[str, list[SnapshotEntry]] = defaultdict(list)
+    # a job's backups come first: one by hand may be of a part, or from another machine
+    for entry in sorted(entries(snapshots), key=lambda entry: not entry.snapshot.tags.schedule_name):
+        tags = entry.snapshot.tags
+        usable = (
+            entry.proven and tags.type == SnapshotType.BACKUP and not (entry.damaged or entry.predecessor)
+        )
+        if usable and tags.engine not in kubernetes_only and tags.schedule_name != "policy":
+            clusters[name_of(entry.snapshot)].append(entry)
+    hosts: dict[str, list[list[SnapshotEntry]]] = defaultdict(list)
+    moved: dict[str, dict[str, str]] = defaultdict(dict)
+    retired = retirements(snapshots)
+    for name, backups in clusters.items():
+        if current := unretired(backups, retired.get(name, {})):
+            history = [entry.snapshot.tags for entry in current]
+            # the distinct hosts; without a host tag the namespace is used, whose default is the host's name
+            last, *earlier = dict.fromkeys(tag_text(tags.host) or tags.namespace for tags in history)
+            hosts[last].append(current)
+            for host in earlier:
+                moved[host][history[0].cluster] = last
+    return [BackedUpHost(name, hosts[name], moved[name]) for name in sorted(hosts)]
+
+
+def takeover_hints(hosts: Sequence[HostData]) -> Iterator[str]:
+    """Yield hint lines that say, for each host, how this machine can take its place."""
+    for host in hosts:
+        yield f"the repository has backups of {host}"
+        command = f"hasteward config init --from-host {shlex.quote(host.name)} --original-is-gone"
+        yield f"if that host is lost, and this machine takes its place: {command}"
+
+
+def named_host(hosts: Sequence[BackedUpHost], name: str) -> BackedUpHost:
+    """Return the host with this name, with or without its domain; for "", the only host.
+
+    Raises InvalidInput unless exactly one host matches.
+    """
+    exact = [host for host in hosts if host.name.lower() == name.lower()]
+    matching = exact or [host for host in hosts if name.lower() in {"", host_name((), host.name)}]
+    if len(matching) == 1:
+        return matching[0]
+    wrong = "several hosts match" if matching else f"there is no backup of {name or 'a host'}"
+    names = some_of([host.name for host in matching or hosts])
+    raise InvalidInput(
+        f"{wrong}; the repository has backups of {names}" if hosts else f"{wrong} in this repository",
+        hint="give one of them after --from-host" if hosts else "hasteward get backups -A",
+        code="config.no_such_host",
+    )

@@ -1,0 +1,213 @@
+"""What is left to do once a host's configuration is back: the restores, and what no backup holds."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from hasteward.adapters.restic.location import command_for, local_path
+from hasteward.app.output.document import Result
+from hasteward.app.own_paths import paths_in_settings
+from hasteward.cli.flags import flags
+from hasteward.cli.inference.clusters import named_clusters
+from hasteward.cli.inputs import Inputs
+from hasteward.config.file import TABLES, read
+from hasteward.config.resolve import HIDDEN, Origin, Resolved, Settings
+from hasteward.config.setting import Kind
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.text import without_passwords
+from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
+from hasteward_hosts.first_config.file import sections
+from hasteward_hosts.first_config.former_config import LastBackup
+from hasteward_hosts.first_config.recovery import Recovery, key_in, words_of
+
+if TYPE_CHECKING:
+    from hasteward.domain.option import Value
+    from hasteward.ports.request import ClusterRequest
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveredCluster(Result):
+    """A cluster of the other host. `restore` is the command for it; "" if its data was on a third machine, or
+    is not in this repository. `problem` is what has to be fixed first. `furtherRestores` are the commands
+    for directories that need other options. `notes` say what the commands do not put into place.
+    """
+
+    name: str
+    about: str
+    restore: str = ""
+    problem: str = ""
+    hint: str = ""
+    further_restores: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryData(Result):
+    """The `host` whose configuration was taken. Unless it is `gone`, this machine holds a copy and has no
+    jobs. `lacks` is what the backups do not hold, and this machine does not have.
+    """
+
+    host: str
+    gone: bool
+    clusters: tuple[RecoveredCluster, ...] = ()
+    lacks: tuple[str, ...] = ()
+
+
+def next_steps(
+    recovery: Recovery, file: Path, check: Callable[[ClusterRequest], tuple[str, str]]
+) -> RecoveryData:
+    """Return each cluster's restore command or obstacle, and what this machine still lacks.
+
+    The written `file` is read as other commands will read it. `check` returns a cluster's problem and hint.
+    """
+    named = named_clusters(Inputs(Settings((), read(str(file), os.environ, recovery.known)), recovery.run))
+    former = recovery.former
+    clusters = [
+        _recovered_cluster(recovery, name, former.backups.get(name), named.get(name), check)
+        for name in sorted({*former.tables, *former.backups})
+    ]
+    problem = "no matching database server was found on this machine"
+    for backup in former.unplaced:
+        hint = (
+            "install and start it, and run this again; or add a section"
+            f' [clusters.{backup.cluster.name}] with namespace = "{backup.cluster.namespace}"'
+        )
+        clusters.append(RecoveredCluster(backup.cluster.name, backup.about, "", problem, hint))
+    return RecoveryData(
+        recovery.host, recovery.gone, tuple(clusters), tuple(dict.fromkeys(_missing_here(recovery)))
+    )
+
+
+def _recovered_cluster(
+    recovery: Recovery,
+    name: str,
+    backup: LastBackup | None,
+    inputs: Inputs | HastewardError | None,
+    check: Callable[[ClusterRequest], tuple[str, str]],
+) -> RecoveredCluster:
+    """Return the commands that restore one cluster on this machine, and what prevents that so far.
+
+    `inputs` are the cluster's settings in the new file, the error in them, or None if its container is
+    missing.
+    """
+    about = backup.about if backup else "in the configuration"
+    restore = f"hasteward restore -c {shlex.quote(name)}"
+    if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
+        restore += " --original-is-gone"
+    restores = _options_of_restores(recovery, name, backup)
+    # None marks a value that the backup has withheld
+    if recovery.gone and recovery.former.tables.get(name, {}).get("via", "") is None:
+        commands = [restore + _flags(recovery, options) for options in restores]
+        hint = f"write it into [clusters.{name}]; then, if its data is lost: " + "\n".join(commands)
+        return RecoveredCluster(name, about, "", "its via may hold a secret, and was not saved", hint)
+    if not recovery.is_here(name):
+        return RecoveredCluster(name, "may be on another machine: restore it only if that is lost too")
+    if backup is None:
+        why = f"its newest backup is not by {recovery.host}, or in another repository"
+        return RecoveredCluster(name, about, "", why, f"hasteward get backups -c {shlex.quote(name)}")
+    target_namespace = recovery.document.get("namespace") or recovery.namespace
+    problem = "its container is not there", "start it, with its labels"
+    if isinstance(inputs, HastewardError):
+        problem = inputs.message, inputs.hint
+    elif inputs is not None:
+        request = inputs.cluster()
+        target_namespace = request.cluster.namespace
+        # directories need not exist before their restore
+        is_directory = bool(recovery.run.engine(request).layout(request.options).selection)
+        problem = ("", "") if is_directory else check(request)
+    if target_namespace != backup.cluster.namespace:
+        restore += f" --from-cluster {backup.snapshot.cluster}"
+    if recovery.repository and without_passwords(recovery.repository) == recovery.repository:
+        restore += f" --backups-path {shlex.quote(recovery.repository)}"
+    if backup.fuller:
+        # ``latest`` might choose the older backup that has more
+        restore += f" --snapshot {backup.snapshot.short_id}"
+    consent = " --yes" if recovery.run.confirmation.agreed else ""
+    first, *further = (restore + _flags(recovery, options) + consent for options in restores)
+    notes = tuple(_notes(backup, restores))
+    return RecoveredCluster(name, about, first, *problem, further_restores=tuple(further), notes=notes)
+
+
+def _options_of_restores(
+    recovery: Recovery, name: str, backup: LastBackup | None
+) -> list[Mapping[str, Value]]:
+    """Return the engine's options for each restore command that the cluster `name` needs on a new host.
+
+    Some directories need a restore of their own. ``[{}]`` means a single restore without options, as for a
+    container, which has no ``[clusters.NAME]`` table.
+    """
+    former = recovery.former
+    if backup is None or name not in former.tables:
+        return [{}]
+    restores = recovery.run.plugins.engine(backup.cluster.engine).info.new_host_restores
+    if restores is None:
+        return [{}]
+    return list(restores(former.document | former.tables[name], backup.manifest)) or [{}]
+
+
+def _flags(recovery: Recovery, options: Mapping[str, Value]) -> str:
+    """Return the options as text to append to a command."""
+    words = []
+    for name, value in options.items():
+        words += flags(Resolved(recovery.known[name], value, Origin.FLAG))
+    return f" {shlex.join(words)}" if words else ""
+
+
+def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[str]:
+    """Yield notes about the data that the restores do not put into place.
+
+    That is data which the backup excludes, and system directories, which are restored ``--into`` another
+    place. `restores` are the options of each restore command.
+    """
+    if backup.fuller:
+        missing = ", ".join(backup.lacks(backup.fuller))
+        yield (
+            f"the newest backup leaves out {missing};"
+            f" the last one with more is {describe_snapshot(backup.fuller)}"
+        )
+    for options in restores:
+        if "into" in options:
+            yield f"this machine keeps its system directory; copy what you need from {options['into']}"
+
+
+def _missing_here(recovery: Recovery) -> Iterator[str]:
+    """Yield a line for each secret, repository, program or file that is configured but missing here."""
+    for where, values in sections(recovery.document):
+        for key, value in values.items():
+            setting = key_in(key, where)
+            if value is None or (key == "backups_path" and HIDDEN in value):
+                yield f"{setting} may hold a secret, and was not saved"
+            elif key == "backups_path":
+                yield from _missing_repository(recovery, value, where)
+            elif value and key in recovery.known and recovery.known[key].kind is Kind.COMMAND:
+                program = words_of(value)[0]
+                if not shutil.which(program):
+                    yield f"{program} is not here ({setting})"
+                    if setting == "pre_hook":
+                        yield (
+                            "a missing pre_hook blocks restores too: comment it out until the program is back"
+                        )
+            elif key not in TABLES:
+                paths = paths_in_settings([(key, value)])
+                missing = (path for path in paths if not os.path.lexists(Path(path).expanduser()))
+                yield from (f"{path} is not here ({setting})" for path in missing)
+
+
+def _missing_repository(recovery: Recovery, location: str, heading: str) -> Iterator[str]:
+    """Yield a warning line if `location` is a local path without a repository.
+
+    `heading` is where the configuration names it, such as ``[repositories.usb]``, or "" for the top.
+    """
+    if location in recovery.document.get("repositories", ()):
+        return  # the name of a table, not a path
+    folder = local_path(location)
+    if folder and not os.path.lexists(folder.expanduser() / "config"):
+        _kind, _, table = heading.strip('[]"').partition(".")
+        create = command_for(table.strip('"') or location, (), "init")
+        yield f"the repository {location} is not here; mount it, or if it is lost: {create}"

@@ -1,0 +1,52 @@
+"""Run the jobs of the configuration file."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.app.storage.contents import Listings
+    from hasteward.cli.inputs import Inputs
+    from hasteward.domain.backups.retention_policy import ConfiguredRetention
+    from hasteward.scheduling.evidence import Evidence
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Declare ``run`` and ``get jobs``."""
+    return (
+        CommandSpec(
+            "run",
+            "Run the jobs of the configuration file.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Unattended",
+        ),
+        CommandSpec(
+            "get jobs",
+            "List the jobs of the configuration file, with their last and next run.",
+            f"{__name__}.listing:COMMAND",
+            section="Unattended",
+        ),
+    )
+
+
+@hookimpl
+def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
+    """Return the retention of the prune jobs for the repository that `inputs` name."""
+    from hasteward_hosts.jobs.config.retention import retentions
+
+    return tuple(retentions(inputs))
+
+
+# Under the hook's own name, the import of the module `evidence` would replace this function.
+@hookimpl(specname="evidence")
+def evidence_of_jobs(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
+    """Return the evidence for ``get status`` on whether the jobs have done what is scheduled."""
+    if not inputs.settings.file.tables.get("jobs"):
+        return ()
+    from hasteward_hosts.jobs.reporting.evidence import job_evidence
+
+    return tuple(job_evidence(inputs, listings))

@@ -1,0 +1,180 @@
+"""The operator's metrics, for the jobs of this machine."""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
+
+from hasteward.app.storage.contents import Listings
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.ports.request import ClusterRequest
+from hasteward.scheduling.attention import attention_reasons, breaks_promise
+from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
+from hasteward.scheduling.metrics import Metrics
+from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward_hosts.jobs.reporting.evidence import job_evidence
+from hasteward_hosts.jobs.results import why_skipped
+from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, kind_of, next_time
+
+if TYPE_CHECKING:
+    from hasteward.app.output.results import Envelope
+    from hasteward.cli.inputs import Inputs
+    from hasteward.ports.context import Clock
+    from hasteward.scheduling.queue import Queue
+    from hasteward.scheduling.tasks import Subject
+    from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+    from hasteward_hosts.jobs.results import Job
+
+_STALL_SECONDS = 60.0
+
+
+class Gauges:
+    """The metrics of ``serve --local``. `registry` provides them to Prometheus."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._metrics = Metrics(clock)
+        self.registry = self._metrics.registry
+        #: the clusters and repositories that have gauges now
+        self._subjects: set[Subject] = set()
+        #: when the repositories were last read, and what they showed
+        self._last_reading: tuple[datetime, Sequence[Evidence]] = clock.now(), ()
+        #: when they are read again; None means at once
+        self._next_reading: datetime | None = None
+        self._reader = threading.Thread()  # a placeholder until the first reading; never started
+
+    def read_repositories(self, inputs: Inputs, now: datetime) -> None:
+        """Start a background reading of the repositories if a job has ended or an hour has passed.
+
+        It looks for gaps, damage and lack of space. No job waits for it.
+        """
+
+        def read() -> None:
+            listings = Listings(inputs.execution, _STALL_SECONDS)
+            evidence = list(job_evidence(inputs, listings))
+            evidence += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
+            self._last_reading = now, evidence
+
+        if now >= (self._next_reading or now) and not self._reader.is_alive():
+            self._next_reading = now + timedelta(hours=1)
+            self._reader = threading.Thread(target=read, name="repositories", daemon=True)
+            self._reader.start()
+
+    def queue(self, queue: Queue) -> None:
+        """Count the waiting and running jobs."""
+        waiting = Counter(task.kind for task in queue.waiting)
+        running = Counter(task.kind for task in queue.running)
+        self._metrics.queue(waiting, running, since=queue.oldest)
+
+    def ended(self, job: Job, answer: Envelope) -> None:
+        """Record a finished job in the metrics, and have the repositories read again. A skip does not
+        count.
+        """
+        if why_skipped(answer):
+            return
+        kind = kind_of(job.command)
+        seconds = answer.duration_ms / 1000
+        succeeded = answer.success
+        kind = TaskKind.NATIVE_VERIFY if job.verifies_natively else kind
+        at = answer.timestamp + timedelta(seconds=seconds)
+        self._metrics.task_ended(kind, succeeded=succeeded)
+        self._next_reading = None
+        if not isinstance(job.cluster, ClusterRequest):
+            return
+        cluster = job.cluster.cluster
+        size = getattr(answer.data, "size", None)
+        if kind is TaskKind.BACKUP and job.repository_name:
+            self._metrics.backup_ended(
+                cluster, job.repository_name, succeeded=succeeded, at=at, seconds=seconds, size=size
+            )
+        elif job.verifies_natively:
+            self._metrics.native_verify_ended(cluster, succeeded=succeeded, at=at)
+        elif job.command == TaskKind.VERIFY:
+            self._metrics.verify_ended(cluster, succeeded=succeeded, at=at)
+
+    def update(self, file: Jobs, planned: Sequence[PlannedJob], busy: Collection[str], now: datetime) -> None:
+        """Set the gauges that say which clusters and repositories need attention.
+
+        There are two sources: the jobs' history, which is always current, and the last reading of the
+        repositories, which may be an hour old. The history is converted to the operator's `PromiseRecord`, so
+        that the same rules decide what is late. `busy` has the keys of the queued and running jobs.
+        """
+        facts: defaultdict[Subject, list[Fact]] = defaultdict(list)
+        read_at, stored = self._last_reading
+        # the clusters for which that reading may be outdated: a backup is due, or was made since
+        changing: set[Subject] = set()
+        for entry in planned:
+            subject = _subject_of(entry, file)
+            kind = kind_of(entry.job.promise)
+            last = JobHistory(entry.key).last() or JobAttempt(now, ExitCode.OK)
+            due = next_time(entry.job.schedule, last, now)
+            if due and last.failing_since:
+                due = last.failing_since  # a failing job is overdue since its first failure
+            record = PromiseRecord(due, queued=due if entry.key in busy else None, error=last.error)
+            facts[subject].append(Promised(Promise(kind, entry.repository), record, "hasteward get jobs"))
+            if last.skipped:
+                continue  # only the repository tells whether another machine has done it
+            if kind is TaskKind.BACKUP and due and (due <= now or (last.succeeded or now) >= read_at):
+                changing.add(subject)
+            if isinstance(subject, ClusterRef):
+                self._set_last_success(subject, entry, last.succeeded)
+        for known in stored:
+            is_current = known.subject not in changing
+            facts[known.subject] += _repository_facts_to_publish(known.facts, is_reading_current=is_current)
+        self._publish(facts, now)
+
+    def _set_last_success(self, cluster: ClusterRef, entry: PlannedJob, time: datetime | None) -> None:
+        """Set the gauge with the cluster's last backup or restore test, whichever the job makes."""
+        times = {}
+        if entry.job.verifies_natively:
+            times["native_verified"] = time
+        elif entry.job.command == "verify":
+            times["verified"] = time
+        elif entry.job.command == "backup":
+            # A backup without a repository is a native one, which the database's operator stores.
+            times["proven" if entry.repository else "native"] = time
+        self._metrics.set_times(cluster, **times)
+
+    def _publish(self, facts: dict[Subject, list[Fact]], now: datetime) -> None:
+        """Assess each subject's facts and set its gauges. Clusters that have left the file are forgotten."""
+        reasons = {subject: attention_reasons(own_facts, now) for subject, own_facts in facts.items()}
+        for subject in self._subjects | reasons.keys():
+            self._metrics.judged(subject, reasons.get(subject, ()))
+            if not isinstance(subject, ClusterRef):
+                continue
+            if subject in reasons:
+                unkept = filter(breaks_promise, reasons[subject])
+                late_since = (reason.since for reason in unkept if reason.about == TaskKind.BACKUP)
+                self._metrics.backup_due(subject, min(late_since, default=None))
+            else:
+                self._metrics.forget(subject)
+        self._subjects = set(reasons)
+        self._metrics.stepped()
+
+
+def _subject_of(entry: PlannedJob, file: Jobs) -> Subject:
+    """Return the job's cluster, or its repository if it is not about one known cluster."""
+    if entry.job.verb.about_cluster:
+        with suppress(HastewardError):
+            return file.ref(entry.clusters[0]) or entry.repository
+    return entry.repository
+
+
+def _repository_facts_to_publish(facts: Sequence[Fact], *, is_reading_current: bool) -> Iterator[Fact]:
+    """Yield the facts from the hourly reading of the repositories that the gauges use, such as gaps.
+
+    Failures and due times are left out, because the gauges get fresher ones from the jobs' history.
+    `is_reading_current` means that no backup is due, and none was made since the reading.
+    """
+    for fact in facts:
+        if isinstance(fact, Scheduled):
+            # One exception: if somebody has deleted the last backup, the history still shows a success.
+            # Only the due time from the repository then reveals that the backup is late.
+            if fact.command == TaskKind.BACKUP and is_reading_current:
+                yield fact
+        elif not isinstance(fact, FailedRun):
+            yield fact

@@ -1,0 +1,103 @@
+"""Check whether an installed timer starts the jobs, for ``timer status`` and ``get status``."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.scheduling.evidence import Evidence, Obstacle
+from hasteward_hosts.alarm.folder import DEATHS, Alarm
+from hasteward_hosts.timer.schedulers import SystemScheduler, schedulers
+from hasteward_hosts.timer.units import TimerCall, installed_call
+
+if TYPE_CHECKING:
+    from hasteward.app.storage.contents import RepositoryContents
+    from hasteward.cli.inputs import Inputs
+
+#: after these the timer is alive: a job has failed, a hook has refused, or somebody has stopped the run
+_ALIVE = frozenset({ExitCode.OK, ExitCode.PARTIAL, ExitCode.REFUSED, ExitCode.INTERRUPTED})
+#: what the alarm has found, and the next command
+_PROBLEMS = {
+    "broken": ("the timer's last run has failed before any job", "run --due --dry-run"),
+    "stuck": ("a job has been running for a day, so no other starts", "get runs"),
+    "killed": ("a run of the timer was killed", "run --failed"),
+}
+
+
+def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) -> Iterator[Evidence]:
+    """Yield the problems of the timer that runs this configuration file, for ``get status``.
+
+    If there is no such timer, report jobs that nothing has ever started. The repositories' `listings` can
+    show that something else starts them.
+    """
+    file = inputs.settings.file
+    if file.path is None:
+        return
+    has_timer = False
+    for scheduler in schedulers(inputs.environment()):
+        with suppress(HastewardError):  # as for a user who may not use cron
+            call = installed_call(scheduler.installed().values())
+            if call is None:
+                continue
+            if os.path.realpath(call.config) != os.path.realpath(file.path):
+                _warn_of_other_file(inputs, call)
+                continue
+            has_timer = True
+            if problem := problem_of(scheduler, call, with_jobs=False):
+                text = problem[0]
+                command = "hasteward timer status"
+                summary = DEATHS.get(_recorded_failure(call), "timer does not work")
+                yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
+    if file.tables.get("jobs") and not has_timer:
+        from hasteward_hosts.timer.unstarted_jobs import unstarted_evidence
+
+        yield from unstarted_evidence(inputs, listings)
+
+
+def _warn_of_other_file(inputs: Inputs, call: TimerCall) -> None:
+    """Warn that the timer runs another configuration file than the one found by default.
+
+    A user who names no file would take the status for that of the timer's jobs.
+    """
+    file = inputs.settings.file
+    # `file.hidden` is the machine's file if the user's own file hides it; that has its own warning
+    if not inputs.settings.text("config") and call.config != str(file.hidden):
+        text = f"{file.path} is used, but the timer runs another file: {command_for('get status', call)}"
+        inputs.execution.warn("config.hidden", text)
+
+
+def problem_of(
+    scheduler: SystemScheduler, call: TimerCall | None, *, with_jobs: bool
+) -> tuple[str, str] | None:
+    """Return what is wrong with an installed timer, and the remedy; None if it works.
+
+    `call` is None if hasteward has not written the timer. With `with_jobs`, a unit that has failed only
+    because a job did counts too.
+    """
+    if call and not os.access(call.argv[0], os.X_OK):
+        return f"the timer's program {call.argv[0]} is gone", command_for("timer install", call)
+    if obstacle := scheduler.obstacle():
+        return obstacle
+    death = _recorded_failure(call)
+    if call and death:
+        text, words = _PROBLEMS[death]
+        return text, command_for(words, call)
+    failure = scheduler.failure()
+    if failure and (with_jobs or failure.status not in _ALIVE):
+        return failure.text, failure.log
+    return None
+
+
+def _recorded_failure(call: TimerCall | None) -> str:
+    """Return the failure that the timer's alarm script has recorded: a key of `DEATHS`, or ""."""
+    return Alarm(Path(call.alarm).parent).recorded_failure() if call and call.alarm else ""
+
+
+def command_for(words: str, call: TimerCall) -> str:
+    """Return ``hasteward WORDS --config FILE`` with the timer's configuration file, for a hint."""
+    return f"hasteward {words} --config {shlex.quote(call.config)}"

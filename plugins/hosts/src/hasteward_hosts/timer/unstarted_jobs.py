@@ -1,0 +1,90 @@
+"""Notice jobs that nothing has ever started. No run would report them, so only ``get status`` can."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from hasteward.app.storage.contents import RepositoryContents
+from hasteward.cli.inputs import Inputs
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshots.tags import SnapshotTags, text_tag
+from hasteward.scheduling.evidence import Evidence, Obstacle
+from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.state.history import JobHistory
+from hasteward_hosts.timer.schedulers import Crontab
+from hasteward_hosts.timer.units import MARK
+
+#: a line that is no comment, such as ``30 4 * * * root /usr/local/bin/hasteward run --quiet``
+_OWN_CALL = re.compile(r"[^#]*\bhasteward[\"']?\s([^#]*\s)?(run|serve|backup)\b")
+#: below /etc
+_SCHEDULER_FILES = ("crontab", "cron.*/*", "systemd/system/*.service")
+
+
+def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -> Iterator[Evidence]:
+    """Yield a problem if the configuration has scheduled jobs, but nothing seems to start them.
+
+    The caller has found no timer of ours. The user may have another way, so a cron line, a unit, a scheduled
+    backup in `listings` or any past run is enough. A run by hand counts, because it looks like a script's.
+    """
+    try:
+        file = Jobs(inputs)
+        jobs = file.planned()
+    except HastewardError:
+        return  # the evidence of the jobs has this error
+    if not any(planned.job.schedule for planned in jobs):
+        return
+    if _has_history(jobs) or _has_backup_of_job(file, jobs, listings) or _has_own_scheduler(inputs):
+        return
+    text = f"no timer or cron line starts the jobs of {file.path}"
+    fact = Obstacle("timer", "timer.missing", "jobs were never started", text, "hasteward timer install")
+    yield Evidence("", (fact,))
+
+
+def _has_history(jobs: Sequence[PlannedJob]) -> bool:
+    """Whether one of the jobs has ever run, or runs now, for this user on this machine."""
+    histories = (JobHistory(planned.key) for planned in jobs)
+    return any(history.last() or history.is_running() for history in histories)
+
+
+def _has_backup_of_job(
+    file: Jobs, jobs: Sequence[PlannedJob], listings: Iterable[RepositoryContents]
+) -> bool:
+    """Whether a repository has a scheduled backup of one of the jobs' clusters.
+
+    That shows jobs which run as another user or in a container, and so have their history elsewhere.
+    """
+    for contents in listings:
+        for planned in jobs:
+            for cluster in file.full_names(planned):
+                backups = contents.backups.get(cluster, ())
+                if any(_is_by_scheduler(backup.snapshot.tags, planned) for backup in backups):
+                    return True
+    return False
+
+
+def _is_by_scheduler(tags: SnapshotTags, planned: PlannedJob) -> bool:
+    """Whether the backup with these `tags` was made by the job, or by a user's own ``backup --schedule``."""
+    if tags.schedule_name:
+        return tags.schedule_name == text_tag(f"{planned.job.name}/{planned.cluster}")
+    return bool(tags.schedule)
+
+
+def _has_own_scheduler(inputs: Inputs) -> bool:
+    """Whether a cron line or systemd unit that the user has written calls hasteward.
+
+    It may not have run yet, so the jobs' history would not show it.
+    """
+    texts: list[str] = []
+    with suppress(HastewardError):
+        texts += map(os.fsdecode, Crontab(inputs.environment()).lines())
+    for pattern in _SCHEDULER_FILES:
+        for path in Path("/etc").glob(pattern):
+            with suppress(OSError):
+                texts.append(os.fsdecode(path.read_bytes()))
+    # what hasteward has written is the timer of another configuration file
+    own_texts = (text for text in texts if MARK not in text)
+    return any(_OWN_CALL.match(line) for text in own_texts for line in text.splitlines())

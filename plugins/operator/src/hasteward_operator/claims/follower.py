@@ -1,0 +1,295 @@
+"""Send requests to a worker, and treat its events, questions, output and result as this run's own."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import threading
+from dataclasses import replace
+from itertools import chain
+from typing import Any
+
+from hasteward.app.execution import Execution
+from hasteward.app.output_file import Writer
+from hasteward.app.relay import replay
+from hasteward.domain.backups.retention_policy import widen_policy
+from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
+from hasteward.domain.plan import Plan
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
+from hasteward.domain.snapshots.selection import WHOLE
+from hasteward.ports.context import RestoreOptions
+from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+from hasteward_commands.backups.request import BackupsRequest
+from hasteward_commands.prune.request import PruneRequest
+from hasteward_commands.prune.retention_sources import ByHand
+from hasteward_operator.claims.codec import decoded, encoded
+from hasteward_operator.claims.connection import Connection
+from hasteward_operator.claims.job import WorkerJob
+from hasteward_operator.claims.messages import (
+    Done,
+    Frame,
+    Order,
+    PlanQuestion,
+    Reply,
+    Stop,
+)
+
+#: the token that the Job of an older image gives every prune, whatever it removes; it refuses other tokens
+ANY_PRUNE = Plan("prune the repository", ()).token
+
+#: An image of 985aa077 or before ignores these options, and would then work on another server.
+_MEMBER_OPTIONS = ("selector", "primary_only")
+
+
+def for_an_older_job(run: Execution, request: Any) -> Any:
+    """Return the request without the fields that older releases lack; None if there is nothing to remove.
+
+    The Job runs the operator's image, which may be older than this program and rejects unknown fields. The
+    fields are a prune's `by_hand`, a restore's `force_is_inherited` and a cluster's `selection`.
+    """
+    if getattr(request, "by_hand", None):
+        return with_one_policy(run, request, request.by_hand)
+    options = getattr(request, "options", None)
+    if isinstance(options, RestoreOptions) and options.force_is_inherited:
+        # In earlier releases, force enables only what an inherited force enables in this release.
+        request = replace(request, options=replace(options, force_is_inherited=False))
+        return for_an_older_job(run, request) or request
+    cluster = getattr(request, "cluster", None)
+    # ``is not``, because the codec leaves a field out only if it is the very default object.
+    if isinstance(cluster, ClusterRequest) and cluster.selection is not WHOLE:
+        # The databases to restore are named elsewhere in the request, so the same data comes back.
+        return replace(request, cluster=replace(cluster, selection=WHOLE))
+    return None
+
+
+class Follower:
+    """Runs requests in a Job that mounts the repository's PVC, and follows them from the user's machine.
+
+    Implements `hasteward.ports.request.Worker`. The Job is created for the first request.
+    """
+
+    def __init__(self, run: Execution, repositories: tuple[RepositoryRequest, ...]) -> None:
+        """Prepare a Job for the `repositories`, of which at least one is on a PVC. Nothing is created yet."""
+        self._run = run
+        self._pvc_repository = next(repository for repository in repositories if repository.claim)
+        self._job = WorkerJob(run, self._pvc_repository, repositories)
+        self._connection: Connection | None = None
+        self._lock = threading.Lock()
+        #: whether the connection was lost while the worker had an order
+        self._is_connection_lost = False
+
+    def perform(self, request: Any) -> Any:
+        """Run a request in the worker's Job, and return its result or raise its error."""
+        try:
+            return self._perform_with_fallback(request)
+        except DependencyError as error:
+            # the Job's release does not know the field that marks these options
+            if error.code == "claim.release" and "selects_member" in error.message:
+                raise DependencyError(
+                    "the operator's image is too old for --selector and --primary-only",
+                    hint="upgrade the operator, or give --pod PRIMARY --selector '' --no-primary-only",
+                    code="claim.release",
+                ) from error
+            raise
+
+    def _perform_with_fallback(self, request: Any) -> Any:
+        """Run a request in the worker. If its release cannot decode the request, retry in an older form."""
+        try:
+            return self._perform_in_job(request)
+        except DependencyError as error:
+            # An error without a cause comes from the Job, which could not read the order and did nothing.
+            if error.code != "claim.release" or error.__cause__:
+                raise
+            older_request = for_an_older_job(self._run, request)
+            if older_request is None:
+                raise
+            return self._perform_in_job(older_request)
+
+    def _perform_in_job(self, request: Any) -> Any:
+        """Send a request to the worker, follow its run, and return its result or raise its error.
+
+        An interrupt is passed on to the worker. An output file only appears if its digest matches.
+        """
+        run = self._run
+        # a function cannot be sent, so `ask` is reset; the worker sends its question as a message
+        confirmation = replace(run.confirmation, ask=Confirmation().ask)
+        order = Order(request, run.run.id, run.command, confirmation, run.notes)
+        line = encoded(order, self._for_the_job)
+        with self._lock, contextlib.ExitStack() as stack:
+            output = _Output(run, request, stack)
+            connection = self._connect()
+            try:
+                connection.send(line)
+                done = self._follow(connection, output)
+            except KeyboardInterrupt as interrupt:
+                done = self._stop(connection, interrupt)
+            except ConnectionError as error:
+                self._is_connection_lost = True
+                raise self._job.lost(str(error)) from error
+            if done.error:
+                done.error.hint = self._job.with_account(done.error.hint)
+                raise done.error
+            output.prove(done.digest)
+            return done.result
+
+    def close(self) -> None:
+        """Disconnect and delete the Job. After a lost connection, the Job is left to finish its order."""
+        if self._connection:
+            self._connection.close()
+        if not self._is_connection_lost:
+            self._job.remove()
+
+    def _connect(self) -> Connection:
+        """Return the connection to the worker. The first call starts the Job, and waits until it listens."""
+        if self._connection is None:
+            self._connection = Connection(
+                self._run.kubernetes(self._pvc_repository.access), self._job.start()
+            )
+            try:
+                self._connection.receive()  # the first frame shows that the worker listens
+            except ConnectionError as error:
+                raise self._job.unreachable(str(error)) from error
+        return self._connection
+
+    def _follow(self, connection: Connection, output: _Output | None) -> Done:
+        """Replay the worker's events, answer its questions and write its data, until the order is done.
+
+        `output` is None after an interrupt. Data and questions are then dropped.
+        """
+        while True:
+            kind, body = connection.receive()
+            if kind is Frame.DATA and output:
+                output.write(body)
+            if kind is not Frame.MESSAGE:
+                continue
+            match decoded(body):
+                case Done() as done:
+                    return done
+                case PlanQuestion() if output:
+                    connection.send(encoded(Reply(self._run.confirmation.ask())))
+                case PlanQuestion() | None:
+                    pass
+                case message:
+                    replay(message, self._run.recorder)
+
+    def _stop(self, connection: Connection, interrupt: KeyboardInterrupt) -> Done:
+        """Interrupt the worker, and follow it while it cleans up. It may have finished in the meantime."""
+        try:
+            connection.send(encoded(Stop()))
+            done = self._follow(connection, None)
+        except ConnectionError:
+            raise interrupt from None  # removing the Job interrupts it too
+        if done.digest:
+            raise interrupt  # the worker has finished its output file, but the rest of the data was dropped
+        if isinstance(done.error, Interrupted):
+            name = getattr(interrupt, "signal_name", "SIGINT")
+            # the worker stops itself with SIGTERM; name the signal that the user has sent instead
+            done.error.message = done.error.message.replace("SIGTERM", name)
+        return done
+
+    def _for_the_job(self, part: Any) -> Any:
+        """Convert a part of a request for use in the Job, for example by resolving a password.
+
+        Raise InvalidInput for anything that only this machine can reach: in the Job, the same path or name
+        would mean something else.
+        """
+        match part:
+            case RepositoryRequest() if not part.name:
+                raise self._unreachable_from_job("the other repository", "declare it as a BackupRepository")
+            case RepositoryRequest():
+                secret = self._run.secret(part.password, part.access)
+                return replace(part, password=PasswordText(secret.value, secret.source, secret.exact))
+            case ClusterRequest() if part.via is not None:
+                raise self._unreachable_from_job(part.cluster.name, "use another repository for it")
+            case ClusterRequest() if any(part.options.get(name) for name in _MEMBER_OPTIONS):
+                # An old image would ignore these options, and use another server. This field makes it refuse.
+                return replace(part, selects_member=True)
+            case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
+                raise DependencyError(
+                    "this token is from an older image of the operator, and would confirm any prune",
+                    hint="upgrade the operator, or prune without --confirm",
+                    code="claim.release",
+                )
+            case Access() if part != self._pvc_repository.access:
+                raise self._unreachable_from_job(
+                    "another Kubernetes cluster", "use a repository that both can reach"
+                )
+            case Access():
+                # the Job uses its service account, not this machine's kubeconfig
+                return Access()
+            case _:
+                return part
+
+    def _unreachable_from_job(self, what: str, hint: str) -> HastewardError:
+        """Return the error for something that this machine can reach, but the Job cannot."""
+        return InvalidInput(
+            f"{self._pvc_repository.name} is on a PersistentVolumeClaim, so the command runs in a Job,"
+            f" which cannot reach {what} as this machine does",
+            hint=hint,
+            code="claim.elsewhere",
+        )
+
+
+class _Output:
+    """The local file that receives the worker's data, for a request with an `output_file`."""
+
+    def __init__(self, run: Execution, request: Any, stack: contextlib.ExitStack) -> None:
+        """Check that the request's output file, if it has one, can be written on this machine.
+
+        The file is opened on `stack` with the first data, and appears when `stack` closes without an error.
+        """
+        self._run = run
+        self._stack = stack
+        named: tuple[str, bool] = getattr(request, "output_file", ("", False))
+        self._name, self._force = named
+        self._file: Writer | None = None
+        self._digest = hashlib.sha256()
+        if self._name:
+            run.world.output.check(self._name, force=self._force)
+
+    def write(self, data: bytes) -> None:
+        """Append data to the file and to its digest. The first call opens the file."""
+        if self._file is None:
+            opened = self._run.world.output.opened(self._name, self._run.run.id, force=self._force)
+            self._file = self._stack.enter_context(opened)
+        self._digest.update(data)
+        self._file.write(memoryview(data))
+
+    def prove(self, digest: str) -> None:
+        """Raise Unproven unless the received data has `digest`, the SHA-256 of what the worker has sent.
+
+        Without a digest and without data, the run had no output file, and there is nothing to check.
+        """
+        if not digest and self._file is None:
+            return
+        self.write(b"")  # creates the file if the output is empty
+        if digest != self._digest.hexdigest():
+            raise Unproven(
+                "the data that has arrived differs from what the Job has sent",
+                hint="run the same command again",
+                code="proof.digest",
+            )
+
+
+def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> PruneRequest:
+    """Return the prune request with a single retention that is generous enough for all its clusters.
+
+    `by_hand` looks up each cluster's configured retention, for the ``--keep`` options that were not given.
+    The Job of an older image cannot do that, and must not remove a backup that any cluster should keep.
+    """
+    listed = run.perform(BackupsRequest(request.repository, "", request.namespace, request.cluster))
+    backups = [
+        Snapshot(
+            row.id, row.time, row.path, SnapshotTags(row.engine, row.cluster, row.namespace, row.type), ""
+        )
+        for row in listed.backups
+    ]
+    policy = request.policy
+    retentions = by_hand.retentions(run, request.policy, backups)
+    for configured in retentions.policies.values():
+        policy = widen_policy(policy, configured, by_hand.rules, run.begun)
+    sources = sorted(set(chain.from_iterable(retentions.sources.values())))
+    if sources:
+        text = f"every cluster of this prune gets the retention of {' and '.join(sources)}"
+        run.warn("claim.release", f"the operator's image is older, so {text}")
+    return replace(request, policy=policy, by_hand=None)

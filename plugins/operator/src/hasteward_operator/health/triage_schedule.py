@@ -1,0 +1,150 @@
+"""Triage each cluster on schedule, and start repairs if its policy allows them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.kit.kubernetes.lease import lease_holder
+from hasteward.kit.repair.journal import journal_summary
+from hasteward.ports.kubernetes import Kubernetes
+from hasteward.scheduling.promise import PATIENCE
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
+from hasteward.scheduling.timers import Timers
+from hasteward_commands.triage.request import TriageData
+from hasteward_operator.clusters import ManagedCluster
+from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
+from hasteward_operator.health.dead_runs import DeadRunWatch, is_repair_queued
+from hasteward_operator.health.triage_pool import FinishedTriage, TriagePool
+from hasteward_operator.policies.records import triage_due
+from hasteward_operator.policies.rules import ClusterPolicy, Mode
+from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.schedules.timetable import repair_task
+
+#: the number of earlier repairs of a cluster that determine the delay before the next one
+_MAX_REPAIRS = 20
+
+
+def _is_backup_running(cluster: ClusterRef, queue: Queue) -> bool:
+    """Whether a backup of the cluster runs, which holds its Lease."""
+    return any(
+        task.cluster == cluster and task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} for task in queue.running
+    )
+
+
+class TriageSchedule:
+    """The triages of all managed clusters. Their history is not saved: a new leader begins to count again."""
+
+    def __init__(self, api: Kubernetes, pool: TriagePool, announcer: Announcer) -> None:
+        self._api = api
+        self._pool = pool
+        self._announcer = announcer
+        #: all managed clusters; the controller updates it
+        self.managed: Mapping[ClusterRef, ManagedCluster] = {}
+        self.dead_runs = DeadRunWatch(api, announcer)
+        self._timers: Timers[ClusterRef] = Timers()
+        self._histories: dict[ClusterRef, TriageHistory] = {}
+        self._repairs: dict[ClusterRef, list[Outcome]] = {}
+
+    def set_policy(self, cluster: ClusterRef, policy: ClusterPolicy | None, now: datetime) -> None:
+        """Schedule a cluster's next triage by its new policy. Forget the cluster if it gets no triages."""
+        if policy and policy.active and policy.triage:
+            # Catch up on a missed triage before the published result counts as outdated.
+            due = triage_due(self.managed[cluster].found, policy, now) or now
+            self._timers.set(cluster, min(policy.triage.next(now), due + PATIENCE / 2))
+            return
+        self._timers.cancel(cluster)
+        self._histories.pop(cluster, None)
+        self._repairs.pop(cluster, None)
+
+    def repair_ended(self, cluster: ClusterRef, task: Task, outcome: Outcome) -> None:
+        """Record a repair for the backoff. Call this in the order in which the repairs have ended.
+
+        The cluster is triaged immediately, so that its published health reflects the repair.
+        """
+        self.dead_runs.repair_ended(cluster, task, outcome)
+        if task.purpose is not Purpose.UNPAUSE:
+            self._repairs[cluster] = [*self._repairs.get(cluster, ()), outcome][-_MAX_REPAIRS:]
+        # a published outcome is an old one, which a new leader only reads back
+        if cluster in self._timers and not outcome.published:
+            self._timers.set(cluster, outcome.ended)
+
+    def start(self, now: datetime) -> None:
+        """Start the triages that are due."""
+        for cluster in self._timers.expired(now):
+            self._pool.start(self.managed[cluster].request)
+
+    def repairs(self, now: datetime, queue: Queue) -> list[Task]:
+        """Publish the results of the triages that have ended, and return the repairs to start.
+
+        No repair is returned for a cluster whose repair already waits or runs in `queue`.
+        """
+        repairs = []
+        for triage in self._pool.ended():
+            managed = self.managed.get(triage.cluster)
+            if managed is None:
+                continue
+            try:
+                if task := self._handle_triage(managed, triage, now, queue):
+                    repairs.append(task)
+            except HastewardError as error:
+                self._announcer.problem(error.message)  # the next triage decides
+        return [*repairs, *self.dead_runs.repairs(self.managed, queue, now)]
+
+    def _handle_triage(
+        self, managed: ManagedCluster, triage: FinishedTriage, now: datetime, queue: Queue
+    ) -> Task | None:
+        """Publish a finished triage and schedule the next. Return a repair task if one should start."""
+        cluster = triage.cluster
+        policy = managed.policy
+        if not policy.active or policy.triage is None:
+            return None
+        scheduled = policy.triage.next(now)
+        self._timers.set(cluster, scheduled)
+        self._announcer.triaged(managed, triage.finished, now)
+        if triage.finished.error is not None or not triage.finished.data.healthy:
+            self.dead_runs.read_soon(cluster)
+        if triage.finished.error is not None or policy.mode is not Mode.REPAIR:
+            return None
+        return self._repair_if_due(managed, triage.finished.data, queue, now=now, scheduled=scheduled)
+
+    def _repair_if_due(
+        self, managed: ManagedCluster, data: TriageData, queue: Queue, *, now: datetime, scheduled: datetime
+    ) -> Task | None:
+        """Add a triage to the cluster's history, and announce and return a repair if it is time for one.
+
+        `scheduled` is the next regular triage; an unhealthy cluster is triaged sooner.
+        """
+        cluster = managed.found.cluster
+        policy = managed.policy
+        journal = journal_summary(self._api, cluster)
+        # A journal means an unfinished repair. `dead_runs` resumes it, unless it has only postponed steps, or
+        # is `held`: a fence must stay until a person decides.
+        if journal and not (journal.only_postponed or journal.held):
+            self.dead_runs.read_soon(cluster)
+            self._histories.pop(cluster, None)
+            return None
+        # If held, only a cluster without a primary is repaired: starting it first saves what it overwrites.
+        if journal and journal.held and data.primaries:
+            self._announcer.not_repairing(managed, f"this needs your decision: {journal.held}")
+            return None
+        unfinished = journal is not None
+        # our own backups make no member unhealthy, and a repair waits for them in the queue
+        should_read_lease = (unfinished or not data.healthy) and not _is_backup_running(cluster, queue)
+        holder = lease_holder(self._api, cluster, now) if should_read_lease else ""
+        observation = Observation.of(data, now, holder=holder, unfinished=unfinished)
+        history = self._histories[cluster] = TriageHistory.after(self._histories.get(cluster), observation)
+        decision = decide_repair(history, self._repairs.get(cluster, ()), now=now, scheduled=scheduled)
+        self._timers.set(cluster, decision.next_triage)
+        task = repair_task(cluster, policy, now)
+        # `history.since` is None while the cluster is healthy
+        if history.since and is_repair_queued(cluster, queue):
+            return None
+        if not decision.repair:
+            self._announcer.not_repairing(managed, decision.reason if history.since else "")
+            return None
+        self._announcer.repairing(task, managed, decision.reason)
+        return task

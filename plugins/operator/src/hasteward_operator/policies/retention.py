@@ -1,0 +1,39 @@
+"""The retentions of the BackupPolicies, for ``prune``."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from hasteward.app.execution import Execution
+from hasteward.domain.backups.retention_policy import ConfiguredRetention
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.request import Access
+from hasteward_commands.prune.retention_sources import UNREAD
+from hasteward_operator.policies.reading import read_policies
+
+
+def retentions(
+    run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], *, by_policy: bool
+) -> Iterator[ConfiguredRetention]:
+    """Yield the retention of each cluster that has a BackupPolicy, and warn of invalid policies.
+
+    With `by_policy` (``prune --by-policy``), the retentions decide what is removed, so suspended and invalid
+    clusters are left out. Otherwise they only make a manual prune keep more, and a suspended policy still
+    says what its owner wants to keep. `clusters` lists the clusters to consider.
+    """
+    policies = read_policies(run.kubernetes(access))
+    for text in policies.broken:
+        run.warn("policy.invalid", text)
+    for cluster in clusters():
+        policy = policies.of(cluster)
+        if policy is None:
+            continue
+        if by_policy:
+            if cluster.problem or not policy.active:
+                continue
+            for problem in policy.problems:
+                run.warn("policy.invalid", f"{cluster.cluster}: {problem}")
+        if policy.retention:
+            yield ConfiguredRetention(f"BackupPolicy {policy.policy}", policy.retention, (cluster.cluster,))
+        elif not by_policy:
+            run.warn("policy.unread", f"the retention of {cluster.cluster} is not known, {UNREAD}")

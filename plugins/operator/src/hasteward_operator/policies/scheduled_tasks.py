@@ -1,0 +1,61 @@
+"""What the policy of a cluster promises."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from datetime import datetime
+
+from hasteward.scheduling.promise import POLICY, Breach, Promise, TaskKind
+from hasteward.scheduling.schedule import Schedule
+from hasteward_operator.policies.rules import ClusterPolicy, Method, PolicyGap
+
+
+def promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]:
+    """Yield each recurring task of a policy with its schedule. Copies have none: they follow the backups."""
+    if not policy.active:
+        return
+    if policy.backup and policy.method is not Method.DUMP:
+        yield Promise(TaskKind.NATIVE), policy.backup
+    if policy.repositories and policy.method is not Method.NATIVE:
+        yield from _dump_promises(policy)
+    if policy.native_verify:
+        yield Promise(TaskKind.NATIVE_VERIFY), policy.native_verify
+    for maintenance in policy.upkeep:
+        if maintenance.check:
+            yield Promise(TaskKind.CHECK, maintenance.repository), maintenance.check
+        if maintenance.prune:
+            yield Promise(TaskKind.PRUNE, maintenance.repository), maintenance.prune
+
+
+def _dump_promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]:
+    """Yield a backup to each repository, and the copies and the verify, which read the first repository."""
+    first_repository = policy.repositories[0]
+    if policy.backup:
+        for repository in policy.repositories:
+            yield Promise(TaskKind.BACKUP, repository), policy.backup
+        for target in policy.copy_to:
+            yield Promise(TaskKind.COPY, first_repository, target), None
+    if policy.verify:
+        yield Promise(TaskKind.VERIFY, first_repository), policy.verify
+
+
+def policy_breaches(
+    policy: ClusterPolicy, repositories: Collection[str] | None, since: datetime
+) -> Iterator[Breach]:
+    """Yield the reasons why runs of a policy are not even attempted: invalid values or missing repositories.
+
+    `repositories` are the names of the existing BackupRepositories, or None if they are not known.
+    """
+    if not policy.active:
+        return
+    for gap in policy.gaps:
+        yield Breach(POLICY, "", since, gap.code, gap.text)
+    if repositories is None:
+        return
+    used = set()
+    for promise, _ in promises(policy):
+        used |= {promise.repository, promise.target}
+    used.discard("")
+    for name in sorted(used.difference(repositories)):
+        gap = PolicyGap("repository.gone", f"there is no BackupRepository {name}")
+        yield Breach(POLICY, "", since, gap.code, gap.text)

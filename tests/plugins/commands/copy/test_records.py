@@ -1,0 +1,63 @@
+"""Which acceptances, retirements and pins are copied with a backup."""
+
+from __future__ import annotations
+
+import pytest
+from made_snapshots import acceptance, at, backup, data, gap, pin_record, record
+
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
+from hasteward_commands.copy.rules import missing_backups
+
+
+def copied(source: list[Snapshot], target: list[Snapshot], since: float = 0) -> list[str]:
+    missing, _ = missing_backups(source, target, SnapshotFilter(), at(since))
+    return [part.id for missing_backup in missing for part in missing_backup.parts]
+
+
+def test_an_acceptance_is_copied_once_and_before_the_newest_backup_with_its_gap() -> None:
+    source = [*backup(1, gap("shop")), *backup(2, gap("shop")), *backup(3, gap("wiki")), acceptance("shop")]
+
+    assert copied(source, []) == ["of day3", "day3", "accepted", "of day2", "day2", "of day1", "day1"]
+
+
+def test_a_new_record_follows_an_old_backup_only_if_the_target_has_that_backup() -> None:
+    old = backup(1, gap("shop"))
+    source = [*old, acceptance("shop")]
+
+    assert copied(source, old, since=5) == ["accepted"]
+    assert copied(source, [], since=5) == []
+    assert missing_backups(source, source, SnapshotFilter(), at(5)) == ([], 0)
+
+
+@pytest.mark.parametrize(
+    ("day", "selection", "expected"), [(2, "", ["retired"]), (1, "", []), (2, "/srv", [])]
+)
+def test_a_retirement_is_copied_with_a_backup_that_it_retires(
+    day: int, selection: str, expected: list[str]
+) -> None:
+    retirement = record(SnapshotType.RETIRED, day, selection=selection)
+
+    assert copied([*backup(2), retirement], backup(2)) == expected
+
+
+def test_a_pin_follows_its_backup_unless_it_is_released() -> None:
+    source = [*backup(1), pin_record(data(1), 2, "shop")]
+
+    assert copied(source, backup(1), since=5) == ["pin"]
+    assert copied([*source, acceptance("shop")], backup(1)) == []
+
+
+def test_a_pin_that_has_gone_with_a_new_backup_is_no_news_for_an_old_backup() -> None:
+    source = [*backup(1), *backup(2), pin_record(data(1), 2)]
+
+    missing, complete = missing_backups(source, backup(1), SnapshotFilter(), at(2))
+
+    assert (len(missing), complete) == (1, 0)
+
+
+@pytest.mark.parametrize(("day", "with_pin"), [(1.5, False), (2, True), (31, True), (32, False)])
+def test_a_pin_goes_with_a_backup_that_could_displace_the_lost_data(day: float, with_pin: bool) -> None:
+    source = [*backup(day), pin_record(data(1), 2)]
+
+    assert ("pin" in copied(source, [])) is with_pin
+    assert copied(source, backup(day)) == []
