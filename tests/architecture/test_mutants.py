@@ -31,20 +31,33 @@ MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-
 #: The tests of these modules, below tests. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
 TESTS = {
     "hasteward.domain.*": ["core/domain"],
-    "hasteward.streams.proof": ["core/streams/test_proof.py", "core/streams/test_parts.py", "core/streams/test_appendix.py"],
+    "hasteward.streams.proof": [
+        "core/streams/test_proof.py",
+        "core/streams/test_parts.py",
+        "core/streams/test_appendix.py",
+    ],
     "hasteward.streams.wrapper": ["core/streams/test_argv.py"],
     "hasteward_commands.prune.*": [
         "plugins/commands/prune/test_rules.py",
         "plugins/commands/prune/test_histories.py",
         "plugins/commands/prune/test_spared.py",
     ],
-    "hasteward_commands.copy.rules": ["plugins/commands/copy/test_rules.py", "plugins/commands/copy/test_records.py"],
-    "hasteward_commands.fleet.rules": ["plugins/commands/fleet/test_rules.py", "plugins/commands/fleet/test_facts.py"],
+    "hasteward_commands.copy.rules": [
+        "plugins/commands/copy/test_rules.py",
+        "plugins/commands/copy/test_records.py",
+    ],
+    "hasteward_commands.fleet.rules": [
+        "plugins/commands/fleet/test_rules.py",
+        "plugins/commands/fleet/test_facts.py",
+    ],
     "hasteward_operator.policies.scheduled_tasks": [
         "core/scheduling/test_promise.py",
         "plugins/operator/policies/test_rules.py",
     ],
-    "hasteward.scheduling.attention": ["core/scheduling/test_attention.py", "core/scheduling/test_attention_reasons.py"],
+    "hasteward.scheduling.attention": [
+        "core/scheduling/test_attention.py",
+        "core/scheduling/test_attention_reasons.py",
+    ],
 }
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {

@@ -42,7 +42,13 @@ def advised(file: Path) -> Iterator[str]:
 
 
 def sources() -> list[Path]:
-    return sorted([*(ROOT / "core/src").rglob("*.py"), *ROOT.glob("plugins/*/src/**/*.py"), *ROOT.glob("engines/*/src/**/*.py")])
+    return sorted(
+        [
+            *(ROOT / "core/src").rglob("*.py"),
+            *ROOT.glob("plugins/*/src/**/*.py"),
+            *ROOT.glob("engines/*/src/**/*.py"),
+        ]
+    )
 
 
 #: Phrases that look like commands but are prose.

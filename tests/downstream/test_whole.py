@@ -16,9 +16,10 @@ from packaging.requirements import Requirement
 ROOT = Path(__file__).parents[2]
 PROJECTS = [
     tomllib.loads(path.read_text())["project"]
-    for pattern in ("core", "engines/*", "console")
+    for pattern in ("core", "plugins/*", "engines/*", "console")
     for path in ROOT.glob(f"{pattern}/pyproject.toml")
 ]
+PLUGINS = [path.name for path in ROOT.glob("plugins/*/src/*")]
 ENGINES = sorted(
     name for one in PROJECTS for name in one.get("entry-points", {}).get("hasteward.engines", ())
 )
@@ -27,7 +28,7 @@ ENGINES = sorted(
 def build(folder: Path, **settings: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, "-c", f"import whole; whole.build_wheel({str(folder)!r}, {settings!r})"],
-        env={**os.environ, "PYTHONPATH": str(ROOT / "tools")},
+        env={**os.environ, "PYTHONPATH": str(ROOT / "core")},
         capture_output=True,
         text=True,
         check=False,
@@ -97,7 +98,7 @@ def test_some_engines_come_alone_with_the_library_that_they_require(tmp_path: Pa
     (one,) = metadata.distributions(path=[str(site)])
 
     modules = sorted(path.parent.name for path in site.glob("*/__init__.py"))
-    assert modules == ["hasteward", "hasteward_cnpg", "hasteward_sql", "hasteward_vault"]
+    assert modules == sorted(["hasteward", *PLUGINS, "hasteward_cnpg", "hasteward_sql", "hasteward_vault"])
     assert one.entry_points.select(group="hasteward.engines").names == {"cnpg", "vault"}
     assert "pymongo" not in {line.name for line in required(one)}
 

@@ -43,7 +43,7 @@ def by_engine(files: list[Path]) -> dict[str, list[Path]]:
 
 
 CORE = files_of(*pure_modules(), "hasteward.streams")
-ENGINES = by_engine(files_of("*.analyse", "*.plan"))
+ENGINES = by_engine(files_of("*.analyse", "*.plan", "hasteward_standalone.files.plan"))
 #: each has a gate of its own, so that the size of one hides no gap in another
 COVERED = {"core": [*CORE, *files_of("hasteward.pipelines", "hasteward_commands.keys.rotation")], **ENGINES}
 

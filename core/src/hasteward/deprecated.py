@@ -18,6 +18,8 @@ from types import ModuleType
 _new_modules: dict[str, list[str]] = {}
 #: module -> a name that it has lost -> the full path of the new name
 _new_names: dict[str, dict[str, str]] = {}
+#: the packages of the old modules
+_old_packages: set[str] = set()
 #: the way back, for `released_name`: the full path of a module or name -> its path before its last move
 _previous_modules: dict[str, str] = {}
 _previous_names: dict[str, str] = {}
@@ -49,6 +51,10 @@ def register_moves(
         _previous_modules[f"{package}.{new_module}"] = f"{package}.{old_module}"
     for old_module, homes in (merged or {}).items():
         _new_modules[f"{package}.{old_module}"] = [f"{package}.{home}" for home in homes.split()]
+    for old_module in (*modules, *(merged or {})):
+        parent = old_module
+        while parent := parent.rpartition(".")[0]:
+            _old_packages.add(f"{package}.{parent}")
     for relative_module, lost_names in names.items():
         module = f"{package}.{relative_module}".removesuffix(".__init__")
         for old_name, new_name in lost_names.items():
@@ -143,7 +149,7 @@ class NameFinder:
 
     def find_spec(self, name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
         """Return the ordinary spec of such a module, with a loader that adds the ``__getattr__``."""
-        if name not in _new_names and name not in _new_modules:
+        if name not in _new_names and name not in _new_modules and name not in _old_packages:
             return None
         spec = PathFinder.find_spec(name, path)
         # Without a loader it is a folder that a move has left behind, with nothing but `__pycache__`.
@@ -157,6 +163,8 @@ def _module_with_old_names(spec: ModuleSpec) -> ModuleType:
     """Create an empty module that looks up missing names in the table."""
     module = ModuleType(spec.name)
     vars(module)["__getattr__"] = partial(moved_name, spec.name)
+    if spec.name in _old_packages and spec.submodule_search_locations is None:
+        module.__path__ = []  # a package has become a module, and its old modules must still import
     return module
 
 
@@ -165,7 +173,7 @@ class Finder:
 
     def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
         """Return the spec of an old module or package, with its new modules as the loader's state."""
-        is_package = any(old_module.startswith(f"{name}.") for old_module in _new_modules)
+        is_package = name in _old_packages
         if is_package:
             homes = _homes_of_package(name)
         else:

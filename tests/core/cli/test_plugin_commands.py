@@ -25,12 +25,11 @@ from hasteward import (
     RepositoryRequest,
     RunInfo,
     Setting,
-    builtin,
     hookimpl,
 )
 from hasteward.cli.command import Answer
 from hasteward.hookspecs import PLUGIN_GROUP
-from hasteward.plugins import load
+from hasteward.plugins import load, registry
 from hasteward.ports.request import PasswordText
 
 WEIGHTS = Path(__file__).parents[2] / "downstream" / "hasteward-weights" / "src"
@@ -207,8 +206,8 @@ def test_a_plugin_has_options_and_observers_and_names_repositories(
 def test_without_the_plugin_prune_everything_else_works(
     cli: Any, there: tuple[str, ...], store: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    others = tuple(name for name in builtin.DEFAULT_PLUGINS if name != "hasteward_commands.prune")
-    monkeypatch.setattr(builtin, "DEFAULT_PLUGINS", others)
+    others = tuple(name for name in registry.DEFAULT_PLUGINS if name != "hasteward_commands.prune")
+    monkeypatch.setattr(registry, "DEFAULT_PLUGINS", others)
     for module in [name for name in sys.modules if name.startswith("hasteward_commands.prune")]:
         monkeypatch.setitem(sys.modules, module, None)  # importing it now fails
     config = tmp_path / "config.toml"
@@ -232,13 +231,14 @@ def test_without_the_plugin_prune_everything_else_works(
 
 
 def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_imported() -> None:
-    for module in pkgutil.walk_packages(builtin.__path__, "hasteward_commands."):
-        importlib.import_module(module.name)
-    entries = [Entry(name, PLUGIN_GROUP, sys.modules[name]) for name in builtin.DEFAULT_PLUGINS]
+    for package in {name.partition(".")[0] for name in registry.DEFAULT_PLUGINS}:
+        for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
+            importlib.import_module(module.name)
+    entries = [Entry(name, PLUGIN_GROUP, sys.modules[name]) for name in registry.DEFAULT_PLUGINS]
 
     hooks = {one.name.rpartition(".")[2]: one.hooks for one in load(entries).loaded}
 
-    assert (hooks["policies"], hooks["notices"]) == (
+    assert (hooks["policies"], hooks["hasteward_notices"]) == (
         ("cluster_repositories", "commands", "repository"),
         ("commands", "observers", "options", "remind"),
     )

@@ -57,7 +57,11 @@ def texts(file: Path) -> Iterator[str]:
 @functools.cache
 def printed() -> set[str]:
     """The commands in all texts of the source, as they would be printed."""
-    files = [*(ROOT / "core/src").rglob("*.py"), *ROOT.glob("plugins/*/src/**/*.py"), *ROOT.glob("engines/*/src/**/*.py")]
+    files = [
+        *(ROOT / "core/src").rglob("*.py"),
+        *ROOT.glob("plugins/*/src/**/*.py"),
+        *ROOT.glob("engines/*/src/**/*.py"),
+    ]
     found = {text for file in files for text in texts(file) if re.search("hasteward |kubectl ", text)}
     found -= {example for command in CATALOG.commands().values() for example in command.examples}
     return {complete(line) for text in found for mark, line in hint_lines(text) if mark == "next"}

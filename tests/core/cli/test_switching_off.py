@@ -14,8 +14,8 @@ from office import Office
 from toy_cli import CLUSTER, STORE, Entry
 
 from hasteward import Message, NamedCluster, OptionSpec, hookimpl
-from hasteward.plugins import registry
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
+from hasteward.plugins import registry
 
 ALL = "operator,hosts,s3,notices"
 LIBRARIES = ("botocore", "boto3", "apprise", "prometheus_client", "cronsim")

@@ -22,10 +22,11 @@ from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_sql.address import Address, Tls
 from hasteward_standalone.collect import find_place
 from hasteward_standalone.collect.discovery.kubernetes import DATABASES, discover
+from hasteward_standalone.databases import DbType
 from hasteward_standalone.drill import drill
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, parse_spec
 from hasteward_standalone.facts import parse_settings
-from hasteward_standalone.resources import OPTIONS, DbType
+from hasteward_standalone.resources import OPTIONS
 
 CRD = Path(__file__).parents[3] / "deploy" / "crds" / "standalonedatabase.yaml"
 

@@ -8,7 +8,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from hasteward import InvalidInput, Value
 from hasteward_sql.address import Tls
-from hasteward_standalone.resources import DbType
+from hasteward_standalone.databases import DbType
 
 
 class SecretRef(BaseModel):

@@ -12,12 +12,12 @@ from hasteward import (
     Unsupported,
     hookimpl,
 )
+from hasteward_standalone.databases import DbType
 from hasteward_standalone.resources import (
     GROUP,
     LAYOUTS,
     OPTIONS,
     PLURAL,
-    DbType,
     is_local,
     is_remote,
     kind_of,
@@ -79,7 +79,7 @@ _NO_OPERATOR = (
 
 def _new_host_restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str, Value]]:
     """Return the options of each restore that brings a cluster back on a newly installed host."""
-    from hasteward_standalone.collect.files.new_host import restores
+    from hasteward_standalone.files.collect.new_host import restores
 
     return restores(settings, manifest)
 
@@ -157,21 +157,21 @@ class StandaloneEngine(EngineSpec):
         """Return why jobs are skipped here, or None: with ``primary_only``, a standby runs no jobs."""
         if not context.options.get("primary_only"):
             return None
-        from hasteward_standalone.collect.connection.primary import standby_reason
+        from hasteward_standalone.postgres.primary import standby_reason
 
         return standby_reason(context, cluster)
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
         """Check the container, the login and the client programs."""
-        from hasteward_standalone.collect.checks import checks
+        from hasteward_standalone.checks import checks
 
         return checks(context, cluster)
 
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity | None:
         """Read the server's identifiers. Return None for directories and MongoDB, which have none."""
-        from hasteward_standalone.collect.identity import identify
+        from hasteward_standalone.identity import identify
 
         return identify(context, cluster)
 
@@ -226,24 +226,17 @@ class StandaloneEngine(EngineSpec):
 
         `place` is the database or path within the backup whose contents are listed.
         """
-        if LAYOUTS[DbType.POSTGRES].reads(source.manifest.format):
-            from hasteward_sql.postgresql.contents import contents
-        elif LAYOUTS[DbType.MYSQL].reads(source.manifest.format):
-            from hasteward_sql.mysql.contents import contents
-        elif LAYOUTS[DbType.MONGO].reads(source.manifest.format):
-            from hasteward_standalone.collect.mongo.contents import contents
-        elif LAYOUTS[DbType.FILES].reads(source.manifest.format):
-            from hasteward_standalone.collect.files.contents import contents
-        else:
-            return None
-        return contents(source, place, recursive=recursive)
+        from hasteward_standalone.operations import reader_of
+
+        reader = reader_of(source)
+        return reader.contents(source, place, recursive=recursive) if reader else None
 
     @hookimpl
     def compare_rows(
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
     ) -> RowComparison:
         """Compare the rows of a snapshot with the live database, or with a second snapshot."""
-        from hasteward_standalone.dump.comparison import compare_rows
+        from hasteward_standalone.comparison import compare_rows
 
         return compare_rows(context, cluster, source, options)
 
@@ -255,25 +248,10 @@ class StandaloneEngine(EngineSpec):
 
         Return False if the engine has written nothing and leaves the export to the caller.
         """
-        if LAYOUTS[DbType.MYSQL].reads(source.manifest.format):
-            from hasteward_sql import mysql
+        from hasteward_standalone.operations import reader_of
 
-            return mysql.export(source, sink, options)
-        if LAYOUTS[DbType.POSTGRES].reads(source.manifest.format):
-            from hasteward_sql.postgresql.export import export as export_postgresql
-
-            return export_postgresql(source, sink, options)
-        if LAYOUTS[DbType.MONGO].reads(source.manifest.format):
-            from hasteward_standalone.dump.mongo_export import export as export_mongo
-
-            return export_mongo(source, sink, options)
-        # `options` select parts of a database dump, which a backup of directories does not have.
-        if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
-            return False
-        from hasteward_standalone.dump.files.export import export
-
-        export(source, sink, layout(context.options).selection)
-        return True
+        reader = reader_of(source)
+        return reader.export(context, source, sink, options) if reader else False
 
     @hookimpl
     def drill(
@@ -287,14 +265,14 @@ class StandaloneEngine(EngineSpec):
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """Swap back the data that a restore replaced and kept."""
-        from hasteward_standalone.restore.undo import kept_data_operations
+        from hasteward_standalone.kept_data import kept_data_operations
 
         return kept_data_operations(context, cluster).put_back(run)
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
         """List the data that restores have left in the server or the directories, and recovered servers."""
-        from hasteward_standalone.restore.undo import all_kept
+        from hasteward_standalone.kept_data import all_kept
 
         return all_kept(context, cluster)
 
@@ -303,14 +281,14 @@ class StandaloneEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
     ) -> Mapping[str, str]:
         """Return the names of the `chosen` kept data that is still in use, each with the reason."""
-        from hasteward_standalone.restore.undo import kept_data_operations
+        from hasteward_standalone.kept_data import kept_data_operations
 
         return kept_data_operations(context, cluster).in_use(chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Delete the `chosen` data that earlier restores have kept."""
-        from hasteward_standalone.restore.undo import discard_kept
+        from hasteward_standalone.kept_data import discard_kept
 
         discard_kept(context, cluster, chosen)
 

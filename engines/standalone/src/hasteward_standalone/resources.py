@@ -1,26 +1,16 @@
-"""Kinds of databases, their files and formats, and the engine's options."""
+"""The engine's options, and the backup layout that follows from them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from enum import StrEnum
 
-from hasteward import DumpLayout, Feature, InvalidInput, Kind, Manifest, OptionSpec, Value
+from hasteward import DumpLayout, InvalidInput, Kind, Manifest, OptionSpec, Value
+from hasteward_standalone.databases import DATABASES, DbType
 
 #: the API group and the plural of the custom resource that declares a database without an operator
 GROUP = "clinic.hasteward.prplanit.com"
 PLURAL = "standalonedatabases"
-
-
-class DbType(StrEnum):
-    """The values of ``--db-type``."""
-
-    POSTGRES = "postgres"
-    MYSQL = "mysql"
-    MARIADB = "mariadb"
-    MONGO = "mongo"
-    FILES = "files"
 
 
 def db_type(options: Mapping[str, Value]) -> DbType:
@@ -33,38 +23,8 @@ def db_type(options: Mapping[str, Value]) -> DbType:
     return DbType(str(given))
 
 
-_MYSQL = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature), recovers_in_pods=False)
-#: the file of a backup below ``<namespace>/<cluster>/``, and its format
-LAYOUTS = {
-    DbType.POSTGRES: DumpLayout(
-        "pgdumpall.sql",
-        "postgresql-sections-2",
-        features=frozenset(Feature),
-        recovers=("time",),
-        recovers_in_pods=False,
-    ),
-    DbType.MYSQL: _MYSQL,
-    DbType.MARIADB: _MYSQL,
-    DbType.MONGO: DumpLayout(
-        "mongodump.archive", "mongo-archive-1", features=frozenset(Feature) - {Feature.TABLE}, recovers=()
-    ),
-    DbType.FILES: DumpLayout(
-        "files.tar",
-        "tar-sections-1",
-        tree_format="restic-tree-1",
-        features=frozenset({Feature.FROM_CLUSTER}),
-        recovers=(),
-    ),
-}
-
-
-_DISPLAY_NAMES = {
-    DbType.POSTGRES: "PostgreSQL",
-    DbType.MARIADB: "MariaDB",
-    DbType.MYSQL: "MySQL",
-    DbType.MONGO: "MongoDB",
-    DbType.FILES: "Directory",
-}
+LAYOUTS = {kind: DATABASES[kind].layout for kind in DbType}
+DEFAULT_USERS = {kind: DATABASES[kind].default_user for kind in DbType}
 
 
 def kind_of(options: Mapping[str, Value], stored_format: str) -> str:
@@ -73,8 +33,10 @@ def kind_of(options: Mapping[str, Value], stored_format: str) -> str:
     Without ``--db-type`` the backup's format decides, which cannot tell MariaDB from MySQL.
     """
     if given := options.get("db_type"):
-        return next((kind for key, kind in _DISPLAY_NAMES.items() if key == given), "")
-    return " or ".join(kind for key, kind in _DISPLAY_NAMES.items() if LAYOUTS[key].reads(stored_format))
+        return next((database.title for kind, database in DATABASES.items() if kind == given), "")
+    return " or ".join(
+        database.title for database in DATABASES.values() if database.layout.reads(stored_format)
+    )
 
 
 def folder_name(path: str) -> str:
@@ -132,15 +94,6 @@ def saved_folders(manifest: Manifest) -> tuple[str, ...]:
         return tuple(manifest.catalog["folders"])
     return tuple(folder_name(section.name) for section in manifest.sections if section.kind == "files")
 
-
-#: the default of ``--db-user``
-DEFAULT_USERS = {
-    DbType.POSTGRES: "postgres",
-    DbType.MYSQL: "root",
-    DbType.MARIADB: "root",
-    DbType.MONGO: "root",
-    DbType.FILES: "",
-}
 
 OPTIONS = (
     OptionSpec(

@@ -73,9 +73,10 @@ import sys
 from hasteward.cli.main import main
 code = main(sys.argv[1:])
 heavy = {"pydantic", "rich", "kubernetes", "websocket", "yaml", "hasteward.pipelines", "hasteward.app.run"}
-others = set(sys.modules) - set(getattr(sys.modules.get("hasteward_commands"), "DEFAULT_PLUGINS", ()))
-inside = [name.split(".") for name in others if name.startswith("hasteward_commands.")]
-verbs = {parts[2] for parts in inside if len(parts) > 3}
+others = set(sys.modules) - set(getattr(sys.modules.get("hasteward.plugins.bundled"), "DEFAULT_PLUGINS", ()))
+projects = tuple(f"hasteward_{name}." for name in ("commands", "operator", "hosts", "s3", "notices"))
+inside = [name.removeprefix("hasteward_commands.") for name in others if name.startswith(projects)]
+verbs = {name.partition(".")[0].removeprefix("hasteward_") for name in inside if "." in name}
 print("LOADED", code, sorted(heavy & set(sys.modules)), file=sys.stderr)
 print("VERBS", *sorted(verbs), file=sys.stderr)
 """

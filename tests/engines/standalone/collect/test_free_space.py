@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_standalone.restore.files.run import _free
+from hasteward_standalone.files.restore.run import _free
 
 
 @pytest.mark.parametrize("line", ["/dev/vda 90 20 70 23% /srv/my site", "//nas/disk 2  90  20  70  - /mnt"])

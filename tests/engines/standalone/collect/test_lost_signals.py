@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hasteward_sql.postgresql.dump import dump_program
-from hasteward_standalone.collect.mongo import lock
+from hasteward_standalone.mongo.collect import lock
 
 SHELLS = [shell for shell in ("dash", "bash") if shutil.which(shell)]
 #: Each new process starts late, as on a busy machine.

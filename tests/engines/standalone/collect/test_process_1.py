@@ -14,7 +14,7 @@ from hasteward_sql import parallel
 from hasteward_sql.postgresql.collect import programs
 from hasteward_sql.postgresql.dump import dump_program
 from hasteward_sql.postgresql.restore.server import swap
-from hasteward_standalone.collect.connection import servers
+from hasteward_standalone.collect.connection import credentials as servers
 
 SHELLS = [shell for shell in ("dash", "bash") if shutil.which(shell)]
 #: Sends the signal that the wrapper would, and ends late. The swap's second psql is left out.

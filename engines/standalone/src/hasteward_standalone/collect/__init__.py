@@ -12,6 +12,7 @@ from hasteward import (
     ApiNotFound,
     ClusterRef,
     EngineContext,
+    HostRef,
     InvalidInput,
     Json,
     NotText,
@@ -21,8 +22,8 @@ from hasteward import (
     read_small,
     text_of,
 )
+from hasteward_standalone.databases import DbType
 from hasteward_standalone.facts import StandaloneSettings
-from hasteward_standalone.resources import DbType
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 #: labels that name the application of a pod
@@ -176,3 +177,11 @@ def _password_from_secret(context: EngineContext, cluster: ClusterRef, wanted: S
     except (binascii.Error, UnicodeDecodeError):
         message = f"key {wanted.secret_key} of secret {wanted.secret_name} is not text"
         raise InvalidInput(message, code="secret.key") from None
+
+
+def is_here(where: Place) -> bool:
+    """Return whether this process sees the same files as commands in `where`, with the same permissions.
+
+    It does on this machine: without a command prefix such as ``ssh HOST``, or in a local scratch folder.
+    """
+    return isinstance(where, HostRef) and (where.scratch or not where.prefix)

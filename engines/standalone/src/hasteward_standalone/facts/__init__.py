@@ -11,16 +11,17 @@ from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, mo
 
 from hasteward import InvalidInput, Value
 from hasteward_sql.address import Address, Tls
+from hasteward_standalone.databases import DATABASES, DbType
 from hasteward_standalone.facts.members import HOST, PORTS, check_selector, parse_hosts
 from hasteward_standalone.facts.patterns import check_patterns
-from hasteward_standalone.resources import DEFAULT_USERS, DbType, db_type, folder_name
+from hasteward_standalone.resources import DEFAULT_USERS, db_type, folder_name
 
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
 _FILE_OPTIONS = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
 #: these have no point-in-time recovery
-WITHOUT_RECOVERY = frozenset({DbType.FILES, DbType.MONGO})
+WITHOUT_RECOVERY = frozenset(kind for kind, database in DATABASES.items() if not database.layout.recovers)
 
 
 class StandaloneSettings(BaseModel):

@@ -6,52 +6,14 @@ import re
 from collections.abc import Mapping
 
 from hasteward import Container, ContainerUse, InvalidInput, Value
+from hasteward_standalone.databases import DATABASES, DbType
 from hasteward_standalone.facts import parse_settings
-from hasteward_standalone.resources import DEFAULT_USERS, DbType
+from hasteward_standalone.resources import DEFAULT_USERS
 
-#: Variables that the official images set themselves, so images that are built on them have them too. Login
-#: variables prove nothing: an application has them as well.
-_MARKER_VARIABLES = {
-    "PG_MAJOR": DbType.POSTGRES,
-    "MARIADB_VERSION": DbType.MARIADB,
-    "MYSQL_MAJOR": DbType.MYSQL,
-    "MONGO_MAJOR": DbType.MONGO,
-}
-_IMAGES = {
-    "postgres": DbType.POSTGRES,
-    "postgresql": DbType.POSTGRES,
-    "mariadb": DbType.MARIADB,
-    "mysql": DbType.MYSQL,
-    "mongo": DbType.MONGO,
-    "mongodb": DbType.MONGO,
-}
 _LABELS = frozenset(
     {"db-type", "db-user", "db-port", "auth-database", "paths", "exclude-paths", "may-be-empty"}
 )
-_MYSQL = (
-    ("", "MARIADB_ROOT_PASSWORD"),
-    ("", "MYSQL_ROOT_PASSWORD"),
-    ("MARIADB_USER", "MARIADB_PASSWORD"),
-    ("MYSQL_USER", "MYSQL_PASSWORD"),
-)
 RANDOM_PASSWORD_VARIABLES = ("MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD")
-#: the variables for a user and its password; without the first, it is the usual superuser
-LOGINS = {
-    DbType.POSTGRES: (("POSTGRES_USER", "POSTGRES_PASSWORD"),),
-    DbType.MARIADB: _MYSQL,
-    DbType.MYSQL: _MYSQL,
-    DbType.MONGO: (("MONGO_INITDB_ROOT_USERNAME", "MONGO_INITDB_ROOT_PASSWORD"),),
-}
-#: Bitnami's images: the names for a user and for its password, the superuser first
-_BITNAMI = {
-    DbType.POSTGRES: (
-        ("", "POSTGRESQL_POSTGRES_PASSWORD POSTGRES_POSTGRES_PASSWORD"),
-        ("POSTGRESQL_USERNAME POSTGRES_USER POSTGRESQL_USER", "POSTGRESQL_PASSWORD POSTGRES_PASSWORD"),
-    ),
-    DbType.MARIADB: (("MARIADB_ROOT_USER", "MARIADB_ROOT_PASSWORD"),),
-    DbType.MYSQL: (("MYSQL_ROOT_USER", "MYSQL_ROOT_PASSWORD"),),
-    DbType.MONGO: (("MONGODB_ROOT_USER", "MONGODB_ROOT_PASSWORD"),),
-}
 #: Every Bitnami image sets it. In other images, the same variables may name a user with fewer privileges.
 _BITNAMI_MARKER = "BITNAMI_APP_NAME"
 
@@ -105,9 +67,10 @@ def _detect_db_type(container: Container) -> DbType:
                 code="option.invalid",
             )
         return DbType(label.lower())
-    marked = (kind for name, kind in _MARKER_VARIABLES.items() if name in container.variables)
+    marked = (kind for kind, database in DATABASES.items() if database.image_variable in container.variables)
     image = container.image.partition("@")[0].rpartition("/")[2].partition(":")[0]
-    return next(marked, _IMAGES.get(image, DbType.FILES))
+    named = (kind for kind, database in DATABASES.items() if image in database.images)
+    return next(marked, None) or next(named, DbType.FILES)
 
 
 def _outermost(paths: tuple[str, ...]) -> tuple[str, ...]:
@@ -118,7 +81,7 @@ def _outermost(paths: tuple[str, ...]) -> tuple[str, ...]:
 def login_variables(kind: DbType) -> list[str]:
     """Return the names of the container variables that can hold the login for this kind of database."""
     names = []
-    for user_variables, password_variables in (*LOGINS[kind], *_BITNAMI[kind]):
+    for user_variables, password_variables in (*DATABASES[kind].logins, *DATABASES[kind].bitnami_logins):
         names += user_variables.split() + password_variables.split()
     return [*dict.fromkeys(names), *RANDOM_PASSWORD_VARIABLES, _BITNAMI_MARKER]
 
@@ -129,7 +92,7 @@ def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str
     `user` is the requested user, or "". The application's user sees less than root, so it is chosen only if
     root's password is random.
     """
-    bitnami_logins = _BITNAMI[kind] if variables.get(_BITNAMI_MARKER) else ()
+    bitnami_logins = DATABASES[kind].bitnami_logins if variables.get(_BITNAMI_MARKER) else ()
     for user_variables, password_variables in bitnami_logins:
         name = _first_value(variables, user_variables) or DEFAULT_USERS[kind]
         password = _first_value(variables, password_variables)
@@ -137,14 +100,14 @@ def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str
             return name, password
     logins = [
         (variables.get(user_variable) or DEFAULT_USERS[kind], variables.get(password_variable, ""))
-        for user_variable, password_variable in LOGINS[kind]
+        for user_variable, password_variable in DATABASES[kind].logins
     ]
     superuser, _ = logins[0]
     takes_any_user = not user and any(variables.get(name) for name in RANDOM_PASSWORD_VARIABLES)
     for name, password in logins:
         if password and (takes_any_user or name == (user or superuser)):
             return name, password
-    superuser_variable, _ = LOGINS[kind][0]
+    superuser_variable, _ = DATABASES[kind].logins[0]
     return user or variables.get(superuser_variable, ""), ""
 
 

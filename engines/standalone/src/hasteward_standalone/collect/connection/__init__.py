@@ -1,1 +1,1 @@
-"""Finds the database server of a run, and logs in to it."""
+"""What the logins to all databases share: credentials, TLS and environment variables."""

@@ -12,8 +12,8 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from hasteward import EngineContext, HostRef, InvalidInput, Place, PodRef, Warned, capture
+from hasteward_standalone.databases import DbType
 from hasteward_standalone.facts import StandaloneSettings, parse_settings
-from hasteward_standalone.resources import DbType
 
 #: variables that an option stands for; of two for one option, the later wins
 _POSTGRESQL = {"PGHOST": "db_host", "PGPORT": "db_port", "PGUSER": "db_user", "PGPASSWORD": "secret_file"}

@@ -20,8 +20,9 @@ from pathlib import Path
 
 from hasteward import LocalCluster, Value
 from hasteward_standalone.collect.connection.variables import options_in
+from hasteward_standalone.databases import DATABASES, DbType
 from hasteward_standalone.facts.members import parse_hosts
-from hasteward_standalone.resources import LAYOUTS, DbType
+from hasteward_standalone.resources import LAYOUTS
 
 #: Patroni passes its scope on the server's command line, which postmaster.opts records
 _SCOPE = re.compile(r'"--cluster_name=([^"]+)"')
@@ -35,7 +36,6 @@ _MONGO = re.compile(r"mongodb-(\d+)\.sock")
 _FIRST_REGULAR_UID = 1000
 _LOOPBACK = re.compile(r"|localhost|0\.0\.0\.0|127\.[\d.]+|::1")
 _USUAL_MYSQL = re.compile(r"((/var)?/run/(mysqld?|mariadb)|/var/lib/mysql|/tmp)/(mysqld?|mariadbd?)\.sock")
-_USUAL_PORTS = {DbType.POSTGRES: 5432, DbType.MYSQL: 3306, DbType.MARIADB: 3306, DbType.MONGO: 27017}
 
 
 def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
@@ -125,7 +125,7 @@ def _listens_at(server: LocalCluster, sockets: Sequence[Path], host: str, port: 
         return True  # a replica set, whose members need not all be named
     elif not _is_this_machine(host):
         return False
-    default_port = str(_USUAL_PORTS[kind])
+    default_port = str(DATABASES[kind].default_port)
     if server_port := server.options.get("db_port"):
         return str(server_port) == (port or default_port) or (alone and not port)
     # MySQL's socket does not tell its port. Assume that only the server on the usual socket has the usual

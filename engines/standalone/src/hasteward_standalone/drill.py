@@ -1,0 +1,65 @@
+"""The scratch server of ``hasteward verify``, for each kind of database."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+
+from hasteward import (
+    PODS,
+    ClusterRef,
+    DrillOptions,
+    EngineContext,
+    Json,
+    Manifest,
+    Place,
+    PodRef,
+    ScratchServer,
+    helper_like,
+    in_a_pod,
+    on_this_machine,
+)
+from hasteward_standalone.collect import container_of, find_place, is_running, selected_pods
+from hasteward_standalone.facts import StandaloneSettings, check_superuser, parse_settings
+from hasteward_standalone.operations import operations_on
+
+
+def drill(
+    context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
+) -> AbstractContextManager[ScratchServer | None]:
+    """Provide the scratch server of a restore test.
+
+    It runs on this machine with ``--via`` or ``--programs`` and for a restic tree, and otherwise in a pod
+    that is modelled on the database's pod.
+    """
+    wanted = parse_settings(context.options)
+    kind = operations_on(context, cluster, wanted).scratch_server()
+    check_superuser(wanted, as_superuser=options.as_superuser)
+    if options.programs or context.via is not None or manifest.tree:
+        return on_this_machine(kind, context, cluster, manifest, options)
+    if wanted.selector:
+        pods = selected_pods(context, cluster, wanted.selector)
+        where: Place = _any_member(cluster, wanted, pods)
+    else:
+        where = find_place(context, cluster, wanted)
+        pods = context.kubernetes.list(PODS, cluster.namespace)
+    assert isinstance(where, PodRef)  # noqa: S101  a host was handled above; for the type checker
+    model = [pod for pod in pods if pod["metadata"]["name"] == where.name]
+    helper = helper_like(model[0], where.container, options)
+    addresses = [member.address for member in wanted.each_host()]
+    hosts = [f"{address.host}:{address.port or kind.port}" for address in addresses if address.remote]
+    sources = pods if wanted.selector else model
+    return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=sources, hosts=hosts)
+
+
+def _any_member(cluster: ClusterRef, wanted: StandaloneSettings, pods: list[Json]) -> PodRef:
+    """Return any member's container, as the model for the scratch pod. This works without a primary.
+
+    A selector may also match poolers and Jobs, so the pods of StatefulSets come first.
+    """
+    members = [pod for pod in pods if _is_of_stateful_set(pod)] or pods
+    running = [pod for pod in members if is_running(pod)] or members
+    return container_of(cluster, running[0], wanted)
+
+
+def _is_of_stateful_set(pod: Json) -> bool:
+    return any(owner.get("kind") == "StatefulSet" for owner in pod["metadata"].get("ownerReferences") or ())

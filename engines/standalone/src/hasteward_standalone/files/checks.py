@@ -1,0 +1,35 @@
+"""The checks of ``hasteward doctor`` for directories."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hasteward import Check, CheckStatus, EngineContext, Place
+from hasteward_standalone.facts import StandaloneSettings
+from hasteward_standalone.files.collect.shell import measure
+from hasteward_standalone.files.collect.tar import find_tar
+
+_OBSTACLE_TEXTS = {
+    "absent": "does not exist",
+    "swapping": "is half restored: a restore is running, or was interrupted",
+    "empty": "is empty",
+}
+
+
+def directory_checks(context: EngineContext, where: Place, wanted: StandaloneSettings) -> Iterator[Check]:
+    """Check that each directory can be backed up, and whether GNU tar is installed."""
+    obstacles = {folder: measure(context, where, folder).obstacle for folder in wanted.path}
+    all_empty = set(obstacles.values()) == {"empty"}
+    for folder, obstacle in obstacles.items():
+        # An empty directory can be saved as long as another directory has files.
+        is_tolerable = obstacle == "empty" and not all_empty
+        if not obstacle or (is_tolerable and folder in wanted.may_be_empty):
+            yield Check("database", f"directory {folder} in {where} can be read")
+        else:
+            status = CheckStatus.WARNING if is_tolerable else CheckStatus.PROBLEM
+            yield Check("database", f"directory {folder} in {where} {_OBSTACLE_TEXTS[obstacle]}", status)
+    if find_tar(context, where).gnu:
+        yield Check("programs", f"{where} has GNU tar")
+    else:
+        lost = "does not save ACLs, extended attributes, capabilities or sparse files"
+        yield Check("programs", f"the tar in {where} {lost}", CheckStatus.WARNING, "install GNU tar there")

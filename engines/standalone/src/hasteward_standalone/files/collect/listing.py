@@ -1,0 +1,111 @@
+"""Lists what is in a directory: on this machine in this process, elsewhere with find."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import stat
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from hasteward import Algorithm, EngineContext, Place, download
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.acl import acl_owners
+from hasteward_standalone.files.collect.outline import SERVER_FILES, Outline
+from hasteward_standalone.files.collect.shell import PREFIX
+
+#: Prints the directories, an empty name, then all other entries. Unreadable entries are not reported here.
+_FIND = f"""cd -- "$1" && find . -prune -print0 || exit
+find . -name '{PREFIX}*' -prune -o -type d -print0 2>/dev/null
+printf '\\0'
+find . -name '{PREFIX}*' -prune -o ! -type d -print0 2>/dev/null
+exit 0"""
+#: After this many entries, only the ACLs of directories are read, which files usually inherit. A further
+#: system call for each file would slow down the backup of a large tree.
+_ACL_ENTRIES = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class Finder:
+    """Lists directories in `where`; `algorithm` is the digest available there."""
+
+    context: EngineContext
+    where: Place
+    algorithm: Algorithm
+
+    def walk(self, folder: str, take: Callable[[str, bool], object]) -> None:
+        """Call ``take(path, is_directory)`` for each path below `folder`, except hasteward's own files."""
+        unfinished_name = b""
+        is_directory = True
+
+        def write(data: bytes | memoryview) -> None:
+            """Split the next chunk of find's output into names, and pass them to `take`."""
+            nonlocal unfinished_name, is_directory
+            *names, unfinished_name = (unfinished_name + data).split(b"\0")
+            for name in names:
+                if not name:  # the separator between the directories and the other entries
+                    is_directory = False
+                elif name.startswith(b"./"):
+                    take(name[2:].decode("utf-8", "surrogateescape"), is_directory)
+
+        argv = ["sh", "-c", _FIND, "sh", folder]
+        what = f"the list of the files in {folder}"
+        download(self.context, self.where, argv, write, what=what, algorithm=self.algorithm)
+
+    def all(self, folder: str) -> dict[str, bool]:
+        """Return every relative path below `folder`, mapped to whether it is a directory."""
+        listing: dict[str, bool] = {}
+        self.walk(folder, listing.__setitem__)
+        return listing
+
+
+def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count: int) -> None:
+    """Add a file's owner, and the users and groups in its ACLs, to the directory's `outline`.
+
+    `entry_count` counts the entries walked so far. Past a limit, only the ACLs of directories are read, which
+    files usually inherit. That keeps large trees fast.
+    """
+    outline.owners.add((status.st_uid, status.st_gid))
+    if entry_count <= _ACL_ENTRIES or stat.S_ISDIR(status.st_mode):
+        outline.owners |= acl_owners(path, status)
+
+
+def local_files(
+    folder: str, exclude: Patterns, excluded: list[str], nested: set[str], outline: Outline
+) -> Iterator[tuple[str, os.stat_result]]:
+    """Yield the relative path and the status of each regular file below a directory of this machine.
+
+    The walk also fills three arguments: `excluded` gets the paths that match `exclude`, `nested` the
+    subdirectories that contain hasteward's own files, and `outline` the inodes, links, owners and server
+    files. Unreadable entries are skipped, because restic reports them.
+    """
+    outline.time = int(time.time())
+    waiting = [""]
+    entry_count = 0
+    while waiting:
+        below = waiting.pop()
+        with contextlib.suppress(OSError), os.scandir(f"{folder}/{below}") as entries:
+            for entry in entries:
+                path = below + entry.name
+                if entry.name.startswith(PREFIX):
+                    nested.update([below[:-1]] if below else [])
+                    continue
+                if exclude.relative and exclude.matches(path):
+                    excluded.append(path)
+                    continue
+                try:
+                    status = entry.stat(follow_symlinks=False)
+                except OSError:
+                    continue
+                entry_count += 1
+                _add_owners(outline, entry.path, status, entry_count)
+                if stat.S_ISDIR(status.st_mode):
+                    waiting.append(f"{path}/")
+                    outline.inodes[entry.path] = f"{status.st_dev}:{status.st_ino}"
+                elif stat.S_ISREG(status.st_mode):
+                    if entry.name in SERVER_FILES:
+                        outline.server_files.add(entry.path)
+                    yield path, status
+                elif stat.S_ISLNK(status.st_mode):
+                    outline.links.append(path)

@@ -1,0 +1,96 @@
+"""Measures what a saved directory holds, for the comparison with its next backup."""
+
+from __future__ import annotations
+
+import stat
+import tarfile
+from collections import Counter
+from collections.abc import Iterable
+
+from hasteward import EngineContext, Place, download
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.shell import PREFIX, printable_name
+from hasteward_standalone.files.collect.tar import Tar
+
+#: Prints lines such as ``81a4 1024 ./uploads/a.pdf``: the mode in hexadecimal, the size, and the name.
+#: In a minimal image without find or stat, it prints only an empty line.
+_LIST = f"""cd -- "$1" || exit
+find . -name '{PREFIX}*' -prune -o -exec stat -c '%f %s %n' {{}} + 2>/dev/null
+echo"""
+#: GNU tar writes an extended header of two blocks before the ordinary one
+_GNU_HEADER = 3 * tarfile.BLOCKSIZE
+
+
+class Usage:
+    """The bytes in each top-level file and folder of a directory, and in each of the `volumes` inside it.
+
+    `links` are its symbolic links, relative to it.
+    """
+
+    def __init__(self, folder: str, volumes: Iterable[str]) -> None:
+        self._folder = folder
+        self._top: Counter[str] = Counter()
+        self._volumes = {f"{volume.removeprefix(f'{folder}/')}/": 0 for volume in volumes}
+        self.links: list[str] = []
+
+    def add(self, path: str, size: int) -> None:
+        """Add a file's size to its top-level entry and its volumes. `path` is relative to the directory."""
+        self._top[path.partition("/")[0]] += size
+        for volume in self._volumes:
+            if path.startswith(volume):
+                self._volumes[volume] += size
+
+    @property
+    def total(self) -> int:
+        """The bytes of all files."""
+        return self._top.total()
+
+    @property
+    def entries(self) -> dict[str, int]:
+        """The bytes in each top-level file and folder, by full path."""
+        return {f"{self._folder}/{printable_name(name)}": size for name, size in self._top.items()}
+
+    def in_volume(self, volume: str) -> int:
+        """Return the bytes in a volume inside the directory, given its full path."""
+        return self._volumes[f"{volume.removeprefix(f'{self._folder}/')}/"]
+
+
+def measure_stream(
+    context: EngineContext, where: Place, folder: str, *, volumes: Iterable[str], exclude: Patterns, tar: Tar
+) -> Usage | None:
+    """Estimate the bytes that a directory's entries take in a tar, for the comparison between backups.
+
+    `volumes` are the mount points inside it, which get totals of their own. Return None if the directory
+    cannot be listed, as in an image without find or stat.
+    """
+    usage = Usage(folder, volumes)
+    header = _GNU_HEADER if tar.gnu else tarfile.BLOCKSIZE
+    rest = b""
+
+    def count(line: str) -> None:
+        """Add a line such as ``81a4 1024 ./a.pdf`` (hexadecimal mode, size, name) to the usage."""
+        figures, _, path = line.partition(" ./")
+        mode_text, _, size_text = figures.partition(" ")
+        try:
+            mode = int(mode_text, 16) & 0xFFFF
+            size = int(size_text)
+        except ValueError:
+            return  # the directory itself, or the rest of a name with a line break
+        if not path or exclude.matches(path):
+            return
+        padding = -size % tarfile.BLOCKSIZE
+        content = size + padding if stat.S_ISREG(mode) else 0
+        usage.add(path, header + content)
+        if stat.S_ISLNK(mode):
+            usage.links.append(path)
+
+    def write(data: bytes | memoryview) -> None:
+        """Count each complete line of the listing, and keep an incomplete last line for the next chunk."""
+        nonlocal rest
+        *lines, rest = (rest + data).split(b"\n")
+        for line in lines:
+            count(line.decode("utf-8", "surrogateescape"))
+
+    argv = ["sh", "-c", _LIST, "sh", folder]
+    listing = download(context, where, argv, write, what=f"the sizes in {folder}", algorithm=tar.algorithm)
+    return usage if listing.length > len("\n") else None

@@ -1,0 +1,168 @@
+"""Finds the files and folders that were saved before, and are now symbolic links to data outside the backup.
+
+A link is saved as a link. So when a folder moves to a larger disk and a link takes its place, the application
+works as before, and the backups silently lack its data.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import re
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+from datetime import timedelta
+from itertools import islice
+from typing import Any
+
+from hasteward import EngineContext, Gap, HastewardError, Manifest, Place, RestoreSource, Warned
+from hasteward_standalone.collect import is_here
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.backup import DirectoryBackup
+from hasteward_standalone.files.collect.contents import saved_nodes
+from hasteward_standalone.files.collect.shell import printable_name, resolve_links
+from hasteward_standalone.files.dump.gaps import exclude_option
+
+#: In the catalog: digests of the ``ordinary`` links, and of those that have ``replaced`` saved data. Only a
+#: link that is in neither has to be looked up in the last backup. ``gone`` has the digests of the top-level
+#: files and folders that have lately disappeared, each with the day.
+LINKS = "links"
+#: A move may span several backups, and the link comes last.
+_LONGEST_MOVE = timedelta(days=30)
+_RECORDED_GONE = 1000
+#: A manifest is read into memory. Further links are looked up each time.
+_RECORDED = 100_000
+#: a link into these leads to no data: a log that goes to /dev/null, a resolv.conf that is generated
+_NO_DATA = re.compile(r"/(dev/(?!shm/)|proc/|sys/|run/(systemd|resolvconf|NetworkManager)/)")
+#: Packages and tools such as timedatectl turn files of /etc into links to these directories.
+_PACKAGED = re.compile(r"/(usr/share|(usr/)?(lib|lib64|libexec|bin|sbin))/")
+
+
+def check_links(
+    context: EngineContext,
+    where: Place,
+    links: Sequence[str],
+    folders: Mapping[str, Patterns],
+    previous: RestoreSource | None,
+    *,
+    present: Collection[str],
+) -> dict[str, Any]:
+    """Report a gap for each symbolic link that has replaced saved data and points outside the backup.
+
+    Return the catalog entry that the next backup compares with. `folders` are the saved directories with
+    their exclusions, and `present` the names in the new backup's `file_sizes`. All paths are absolute.
+    """
+    digests = {link: _digest(link) for link in links}
+    hiding: dict[str, str] = {}
+    gone: dict[str, str] = {}
+    if previous is not None:
+        recorded = previous.manifest.catalog.get(LINKS, {})
+        # The last backup has sorted its links into harmless ones, and those that had replaced data.
+        ordinary = set(recorded.get("ordinary", "").split())
+        replaced = set(recorded.get("replaced", "").split())
+        outward = _outward_links(
+            context, where, [link for link in links if digests[link] not in ordinary], folders
+        )
+        had_data = replaced | set(recorded.get("gone", ()))
+        new = {link for link in outward if digests[link] not in had_data}
+        harmless = new - _saved_before(context, previous, new)
+        hiding = {link: target for link, target in outward.items() if link not in harmless}
+        gone = _lately_gone(context, previous.manifest, present, ordinary_links=ordinary)
+    for link, target in hiding.items():
+        text = (
+            f"{printable_name(link)} was saved before, and is now a link to"
+            f" {printable_name(target)}, which is not saved"
+        )
+        hint = (
+            f"add a --path that holds {shlex.quote(printable_name(target))}; if it needs no backup here, add"
+            f" {exclude_option(link)}"
+        )
+        context.reporter.emit(
+            Gap("files.symlink", text, subject=printable_name(link), missing=True, hint=hint)
+        )
+    others = sorted(digests[link] for link in links if link not in hiding)
+    return {
+        "ordinary": " ".join(others[:_RECORDED]),
+        "replaced": " ".join(sorted(digests[link] for link in hiding)[:_RECORDED]),
+        "gone": gone,
+    }
+
+
+def _lately_gone(
+    context: EngineContext, last: Manifest, present: Collection[str], *, ordinary_links: Collection[str]
+) -> dict[str, str]:
+    """Return the digests of the top-level paths that have disappeared lately, each with the day.
+
+    They are remembered because moving a folder may span several backups before a link takes its place.
+    `present` are the paths in the new backup. The digests in `ordinary_links` were mere links, and had no
+    data to lose.
+    """
+    today = context.clock.now().date()
+    missing = (_digest(name) for name in last.file_sizes if name not in present)
+    gone = {digest: today.isoformat() for digest in missing if digest not in ordinary_links}
+    first_day = (today - _LONGEST_MOVE).isoformat()
+    for digest, day in last.catalog.get(LINKS, {}).get("gone", {}).items():
+        if day >= first_day:
+            gone.setdefault(digest, day)
+    return dict(islice(gone.items(), _RECORDED_GONE))
+
+
+def _digest(path: str) -> str:
+    """Return a short hash of a path, which the catalog stores instead of the path."""
+    return hashlib.blake2b(path.encode("utf-8", "surrogateescape"), digest_size=5).hexdigest()
+
+
+def _outward_links(
+    context: EngineContext, where: Place, links: Sequence[str], folders: Mapping[str, Patterns]
+) -> dict[str, str]:
+    """Return the links that point to data outside the backup, each with its target.
+
+    The target need not exist, because its disk may be unmounted.
+    """
+    if not links:
+        return {}
+    paths = [*folders, *links]
+    targets = map(os.path.realpath, paths) if is_here(where) else resolve_links(context, where, paths)
+    real = dict(zip(paths, targets, strict=True))
+
+    def is_saved(target: str) -> bool:
+        for folder, exclude in folders.items():
+            inside = f"{real[folder]}/"
+            if target == real[folder]:
+                return True
+            if target.startswith(inside) and not exclude.matches(target.removeprefix(inside)):
+                return True
+        return False
+
+    return {link: real[link] for link in links if not is_saved(real[link]) and _may_be_data(link, real[link])}
+
+
+def _may_be_data(link: str, target: str) -> bool:
+    """Return False for a link into /dev, /proc or the like, or from /etc to a package's file."""
+    if "/etc/" in link and _PACKAGED.match(target):
+        return False
+    return not _NO_DATA.match(target)
+
+
+def _saved_before(context: EngineContext, previous: RestoreSource, paths: Collection[str]) -> set[str]:
+    """Return the `paths` that were files or folders in the last backup.
+
+    If that backup cannot be read, they all count, so that a possible loss is reported.
+    """
+    saved = DirectoryBackup(previous)
+    saved_paths: set[str] = set()
+    for folder in saved.sizes:
+        wanted = {path for path in paths if path.startswith(f"{folder}/")}
+        if not wanted:
+            continue
+        try:
+            nodes = saved_nodes(saved, folder, posixpath.commonpath(list(wanted)), recursive=len(wanted) > 1)
+            saved_paths.update(
+                node.path for node in nodes if node.path in wanted and node.kind not in {"link", "special"}
+            )
+        except HastewardError as error:
+            text = f"the links in {folder} could not be compared with the last backup: {error.message}"
+            context.reporter.emit(Warned("files.not_compared", text))
+            saved_paths |= wanted
+    return saved_paths

@@ -1,0 +1,606 @@
+"""Saves directories: on this machine as a tree that restic reads itself, elsewhere as a tar for each."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import time
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from hasteward import (
+    Algorithm,
+    ClusterRef,
+    DumpProof,
+    DumpSink,
+    EngineContext,
+    Gap,
+    HostRef,
+    InvalidInput,
+    Place,
+    Plan,
+    Progress,
+    Refused,
+    RestoreSource,
+    RunFailed,
+    SectionWriter,
+    Step,
+    StepDone,
+    TreeSink,
+    Warned,
+    download,
+    end_orphans,
+    rounded_size,
+    scratch_folder,
+    some_of,
+)
+from hasteward_standalone.collect import is_here
+from hasteward_standalone.facts.patterns import Patterns, escaped
+from hasteward_standalone.files.collect import sqlite
+from hasteward_standalone.files.collect.acl import acl_owners
+from hasteward_standalone.files.collect.backup import EMPTY, FILES, SQLITE
+from hasteward_standalone.files.collect.host_path import host_path
+from hasteward_standalone.files.collect.listing import Finder, local_files
+from hasteward_standalone.files.collect.mounts import LOST_AND_FOUND, DirectoryParts, find_parts
+from hasteward_standalone.files.collect.outline import Outline, moved_folders, read_outline
+from hasteward_standalone.files.collect.owners import OWNERS, owner_ids_by_name
+from hasteward_standalone.files.collect.search import search
+from hasteward_standalone.files.collect.shell import (
+    LOCK_PREFIX,
+    NEW_PREFIX,
+    OLD_PREFIX,
+    PREFIX,
+    RECORD,
+    filter_paths,
+    measure,
+    printable_name,
+)
+from hasteward_standalone.files.collect.tar import GNU, PLAIN, READ, Tar, find_tar, needs_gnu_tar
+from hasteward_standalone.files.collect.traces import read_traces
+from hasteward_standalone.files.collect.usage import Usage
+from hasteward_standalone.files.dump.comparison import Comparison
+from hasteward_standalone.files.dump.gaps import Earlier, check_servers, exclude_option, last_backup
+from hasteward_standalone.files.plan.undo import all_leftovers
+
+#: a tar ends with at least two zeroed blocks
+END_MARKER = bytes(512)
+_MOVED = re.compile("removed before we read it|No such file or directory|changed as we read it")
+_CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
+#: the most changed files that the manifest names, because it is read into memory
+_MAX_CHANGED_FILES = 100
+_BLOCK = 512
+_PLAIN_TAR = "does not save ACLs, extended attributes, capabilities or sparse files; GNU tar does"
+#: left out at every depth, because a subdirectory may have been restored by itself
+_OWN_NAMES = (
+    f"{RECORD}*",
+    f"{LOCK_PREFIX}*",
+    *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD_PREFIX, NEW_PREFIX)),
+)
+#: saves a copy of a database, given its name, a place and its path there; returns the length
+_Copy = Callable[[str, Place, str], int]
+
+
+@dataclass(slots=True)
+class _Folder:
+    """A directory before its backup. `excluded`, `databases` and `nested` are relative to it."""
+
+    name: str
+    parts: DirectoryParts
+    exclude: Patterns
+    size: int
+    has_entries: bool
+    has_files: bool = False
+    excluded: list[str] = field(default_factory=list)
+    databases: list[str] = field(default_factory=list)
+    nested: set[str] = field(default_factory=set)
+    outline: Outline = field(default_factory=Outline)
+    #: why its SQLite databases could not be looked for
+    unsearched: str = ""
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the directory has nothing to save: it has no entries, or all its files are excluded."""
+        return not self.has_entries or bool(self.excluded and not self.has_files)
+
+    def excluded_logs(self, copied: Collection[str] = ()) -> list[str]:
+        """Return the SQLite WALs and journals that must be saved although they match an exclusion.
+
+        A database needs these files unless it has a consistent copy, that is, unless it is in `copied`.
+        """
+        logs = []
+        for path in self.databases:
+            if f"{self.name}/{path}" not in copied:
+                logs += [path + suffix for suffix in ("-wal", "-journal")]
+        return [log for log in logs if self.exclude.matches(log)]
+
+    @property
+    def builtin_exclusions(self) -> list[str]:
+        """The relative patterns that leave out hasteward's own files and an unreadable lost+found."""
+        patterns = [f"{escaped(part.below)}/{PREFIX}*".lstrip("/") for part in self.parts.parts]
+        if self.parts.closed:
+            patterns.append(LOST_AND_FOUND)
+        return patterns
+
+
+def dump(
+    context: EngineContext,
+    cluster: ClusterRef,
+    where: Place,
+    sink: DumpSink,
+    folders: Sequence[str],
+    *,
+    exclude: Sequence[str] = (),
+    trees: TreeSink | None = None,
+    databases: bool = True,
+    may_be_empty: Collection[str] = (),
+    earlier: Earlier | None = None,
+    previous: Callable[[], RestoreSource | None] | None = None,
+) -> DumpProof:
+    """Back up directories: as a restic tree if they are local and `trees` is given, otherwise as tars.
+
+    If folders are moved meanwhile, the backup is repeated once. Without `databases`, the directories are
+    assumed to be idle, and SQLite databases are saved as ordinary files. Without `previous`, nothing is
+    compared with the last backup.
+
+    No lock is taken, because that would write to the directory. Instead, the backup fails if a restore has
+    run in the meantime.
+    """
+    tar = find_tar(context, where)
+    trees = trees if is_here(where) else None
+    mounted = [find_parts(context, where, name) for name in folders]
+    paths = [part.path for parts in mounted for part in parts.parts]
+    earlier_runs = _finished_runs(context, where, paths)
+
+    def survey() -> list[_Folder]:
+        """Inspect each directory: its size, its excluded paths and its SQLite databases."""
+        surveyed = [
+            _inspect_folder(context, where, parts, exclude, measured=trees is None) for parts in mounted
+        ]
+        for folder in surveyed:
+            if trees:
+                _survey_for_tree(context, where, folder)
+            else:
+                _survey_for_tar(Finder(context, where, tar.algorithm), folder, databases=databases)
+        return surveyed
+
+    surveyed = survey()
+    if nested := _restored_subdirectories(context, where, surveyed, walked=bool(trees)):
+        earlier_runs |= _finished_runs(context, where, nested)
+    _check_empty(context, where, surveyed, may_be_empty, earlier)
+    _warn_of_unmatched_patterns(context, surveyed, exclude)
+    if not tar.gnu and not trees:
+        context.reporter.emit(Warned("files.plain_tar", f"the tar in {where} {_PLAIN_TAR}"))
+    if not context.approve(_plan(cluster, where, surveyed, exclude)):
+        return DumpProof(str(where), "", (), planned_only=True)
+    end_orphans(context, where)
+    context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in surveyed)))
+    for folder in surveyed:
+        _check_gaps(context, where, folder)
+    comparison = Comparison(context, where, previous, earlier, may_be_empty) if previous else None
+    writer = SectionWriter(context, sink, tar.algorithm)
+    for is_last_attempt in (False, True):
+        saving = _BackupPass(context, where, surveyed, comparison)
+        proof = saving.as_tree(trees, tar.algorithm) if trees else saving.as_stream(writer, tar)
+        nested = _restored_subdirectories(context, where, surveyed, walked=bool(trees))
+        _require_no_restore(context, where, paths + nested, earlier_runs)
+        moved = saving.moved()
+        if is_last_attempt or not moved or not (trees or writer.restart()):
+            break
+        text = f"moved during the backup, which begins again: {some_of([*map(printable_name, moved)])}"
+        context.reporter.emit(Warned("files.moved", text))
+        surveyed = survey()
+        _check_empty(context, where, surveyed, may_be_empty, earlier)
+    saving.report(moved)
+    owners = {OWNERS: _owner_names(surveyed)} if trees else {}
+    proof = replace(proof, catalog={**proof.catalog, **owners})
+    return comparison.conclude(proof) if comparison else proof
+
+
+def _owner_names(folders: Sequence[_Folder]) -> dict[str, dict[str, int]]:
+    """Return the ids of the users and groups that own files in the directories, by kind and name.
+
+    The backup stores them, so that a restore on another machine can give the files to the same names.
+    """
+    owners: set[tuple[int, int]] = set()
+    for folder in folders:
+        owners |= folder.outline.owners
+    return owner_ids_by_name(owners)
+
+
+def _require_no_restore(context: EngineContext, where: Place, paths: Sequence[str], before: set[str]) -> None:
+    """Raise Refused if a restore or undo ran during the backup, which could then mix old and new files.
+
+    `before` are the runs that had last worked on `paths` when the backup began.
+    """
+    if runs := _finished_runs(context, where, paths) - before:
+        raise Refused(
+            f"run {min(runs)} has worked on these files while they were read, so there is no backup",
+            hint="run the same command again",
+            code="lock.held",
+        )
+
+
+def _inspect_folder(
+    context: EngineContext, where: Place, parts: DirectoryParts, exclude: Sequence[str], *, measured: bool
+) -> _Folder:
+    """Return the initial state of a directory to back up, with its size if `measured`.
+
+    Raise InvalidInput if the directory does not exist.
+    """
+    name = parts.folder
+    size, obstacle = measure(context, where, name, sized=measured)
+    if obstacle == "absent":
+        raise InvalidInput(f"there is no directory {name} in {where}", code="files.absent")
+    return _Folder(name, parts, Patterns.of(exclude, name), size, has_entries=obstacle != "empty")
+
+
+def _finished_runs(context: EngineContext, where: Place, paths: Sequence[str]) -> set[str]:
+    """Return the restores and undos that last worked on these directories.
+
+    Raise Refused if a run holds a lock or has left its swap half done, because the files are then a mixture.
+    """
+    overlap = read_traces(context, where, paths)
+    overlap.require_free()
+    staging_runs = [folder.run for folder in all_leftovers(overlap.at.values())]
+    for path, traces in overlap.all.items():
+        # A run that has kept files here and still has staged files has stopped between two directories.
+        if traces.half or any(traces.of(run) for run in staging_runs):
+            state = "was interrupted" if context.via else "is running, or was interrupted"
+            raise Refused(
+                f"a restore of {path} in {where} {state} while it moved entries",
+                hint="run the same hasteward restore again: it recovers the directory first",
+                code="dump.half_restored",
+            )
+    return overlap.writers
+
+
+def _restored_subdirectories(
+    context: EngineContext, where: Place, folders: Sequence[_Folder], *, walked: bool
+) -> list[str]:
+    """Return the full paths of the saved subdirectories that have restores of their own.
+
+    A restore there would disturb the backup too, so their locks and records have to be checked. If the
+    directories were `walked` locally, the paths are known already. Otherwise they are searched for.
+    """
+    context = replace(context, own_paths=tuple)  # hasteward's own files need not be found
+    paths = []
+    for folder in folders:
+        nested = folder.nested if walked else search(context, where, folder.name).nested
+        paths += [f"{folder.name}/{below}" for below in nested if not folder.exclude.matches(below)]
+    return paths
+
+
+def _survey_for_tree(context: EngineContext, where: Place, folder: _Folder) -> None:
+    """Walk a directory of this machine, and fill in its size, owners, exclusions and SQLite databases."""
+    candidates = []
+    top = Path(folder.name).stat()
+    folder.outline.owners.add((top.st_uid, top.st_gid))
+    folder.outline.owners |= acl_owners(f"{folder.name}/", top)
+    for path, status in local_files(
+        folder.name, folder.exclude, folder.excluded, folder.nested, folder.outline
+    ):
+        folder.has_files = True
+        # A sparse file counts by its blocks, and hard links share their file's size.
+        folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
+        if sqlite.may_be_database(status.st_size):
+            candidates.append(path)
+    folder.databases = sorted(sqlite.databases_among(context, where, folder.name, candidates))
+
+
+def _survey_for_tar(finder: Finder, folder: _Folder, *, databases: bool) -> None:
+    """Fill in the excluded paths of a directory that is saved as a tar.
+
+    With `databases`, also read its outline and find its SQLite databases. A failed search is only recorded.
+    """
+
+    def take(path: str, is_directory: bool) -> None:
+        """Record whether an exclusion begins at this path, and whether it is a file that will be saved."""
+        if folder.exclude.begins_at(path):
+            folder.excluded.append(path)
+        folder.has_files = folder.has_files or not (is_directory or folder.exclude.matches(path))
+
+    if folder.exclude:
+        finder.walk(folder.name, take)
+    if not databases:
+        return
+    folder.outline = read_outline(finder.context, finder.where, folder.name, folder.exclude, finder.algorithm)
+    try:
+        paths = sqlite.find_databases(finder.context, finder.where, folder.name)
+    except RunFailed as error:
+        if error.code != "files.unread":
+            raise
+        folder.unsearched = error.message or "the search has failed"
+    else:
+        folder.databases = [path for path in paths if not folder.exclude.matches(path)]
+
+
+def _check_empty(
+    context: EngineContext,
+    where: Place,
+    folders: Sequence[_Folder],
+    allowed: Collection[str],
+    earlier: Earlier | None,
+) -> None:
+    """Raise Refused if all directories are empty, or if an empty directory had files in its last backup.
+
+    Such a backup would hide a data loss. `earlier` finds a directory's backups; without it, an empty
+    directory is refused too. A directory that is not known to have had files gets only a warning. The
+    `allowed` directories (``--may-be-empty``) pass silently, as long as another directory has files.
+    """
+    empty = [folder for folder in folders if folder.is_empty]
+    all_empty = len(empty) == len(folders)
+    for folder in empty:
+        name = folder.name
+        if folder.has_entries:
+            text = f"--exclude-path leaves out every file of {name}"
+            hint = "give narrower patterns"
+        else:
+            text = f"{name} in {where} is empty: its data may be lost, and a backup would hide that"
+            hint = "check whether the volume is mounted"
+        if name in allowed and not all_empty:
+            continue
+        if all_empty or earlier is None:
+            if name in allowed:
+                hint += "; --may-be-empty needs another --path that has files"
+            raise Refused(text, hint=hint, code="dump.empty")
+        hint += f"; if this is expected, add --may-be-empty {shlex.quote(name)}"
+        last = last_backup(earlier, name)
+        if last and name not in last.catalog.get(EMPTY, ()):
+            raise Refused(
+                f"{text}; it had files in the backup of {last.started}", hint=hint, code="dump.empty"
+            )
+        context.reporter.emit(Warned("files.empty", f"{name} is saved without a file: {hint}"))
+
+
+def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
+    """Report a gap if the search for SQLite databases has failed, and for each running database server."""
+    name = folder.name
+    if folder.unsearched:
+        text = f"SQLite databases in {name} are saved as files, as they cannot be found: {folder.unsearched}"
+        context.reporter.emit(
+            Gap("files.sqlite", text, subject=name, hint=f"install stat and awk in {where}")
+        )
+    check_servers(context, where, name, folder.outline)
+
+
+def _warn_of_unmatched_patterns(
+    context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]
+) -> None:
+    for pattern in exclude:
+        if not any(_excludes_anything(pattern, folder) for folder in folders):
+            context.reporter.emit(Warned("files.pattern", f"--exclude-path {pattern} leaves nothing out"))
+
+
+def _excludes_anything(pattern: str, folder: _Folder) -> bool:
+    patterns = Patterns.of([pattern], folder.name)
+    return any(patterns.matches(path) for path in folder.excluded)
+
+
+def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude: Sequence[str]) -> Plan:
+    """Return the plan that is shown before the directories are backed up."""
+    steps = []
+    databases = []
+    for folder in folders:
+        size = "empty" if folder.is_empty else f"{rounded_size(folder.size)} on disk"
+        steps.append(Step(f"save {folder.name} ({size})"))
+        databases += [printable_name(f"{folder.name}/{path}") for path in folder.databases]
+    if databases:
+        steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
+    notes = ["files are read one after the other; one that changes meanwhile is saved as it was read"]
+    if exclude:
+        notes.append(f"left out: {', '.join(exclude)}")
+    for folder in folders:
+        notes += [f"{volume} is a separate volume and is saved too" for volume in folder.parts.volumes]
+    for folder in folders:
+        if folder.parts.closed:
+            notes.append(f"{folder.name}/{LOST_AND_FOUND} cannot be read and is not saved")
+    return Plan(f"save files of {cluster} in {where}", tuple(steps), (), tuple(notes))
+
+
+class _BackupPass:
+    """One attempt to save the directories. It is repeated once if folders were moved meanwhile."""
+
+    def __init__(
+        self, context: EngineContext, where: Place, folders: Sequence[_Folder], comparison: Comparison | None
+    ) -> None:
+        self._context = context
+        self._where = where
+        self._folders = folders
+        self._comparison = comparison
+        #: the length of each copy of a database
+        self._copies: dict[str, int] = {}
+        #: why each of the other databases has no copy
+        self._copy_failures: dict[str, str] = {}
+        self._outlines_after = {folder.name: Outline() for folder in folders}
+
+    def moved(self) -> list[str]:
+        """Return the folders that were renamed during this pass, so that the backup may lack them."""
+        before = [folder.outline for folder in self._folders]
+        return moved_folders(self._context, self._where, before, list(self._outlines_after.values()))
+
+    def report(self, moved: Sequence[str]) -> None:
+        """Report a gap for SQLite databases without a consistent copy, and for the `moved` folders.
+
+        Call this only for the pass that is stored: the gaps of a discarded pass do not matter.
+        """
+        emit = self._context.reporter.emit
+        for name, reason in self._copy_failures.items():
+            text = f"{printable_name(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
+            hint = f"remove that cause, or leave the database out with {exclude_option(name)}"
+            emit(Gap("files.sqlite", text, subject=printable_name(name), hint=hint))
+        for folder in self._folders:
+            if paths := [printable_name(path) for path in moved if path.startswith(f"{folder.name}/")]:
+                text = f"moved during the backup, and may be missing from it: {some_of(paths)}"
+                hint = "back up again; if folders are moved there all the time, give --exclude-path for them"
+                emit(Gap("files.moving", text, subject=folder.name, hint=hint))
+
+    def as_tree(self, trees: TreeSink, algorithm: Algorithm) -> DumpProof:
+        """Let restic read the local directories itself, along with consistent copies of SQLite databases.
+
+        Restic cannot save a file under another name, so the copies are saved under their scratch path. The
+        catalog maps the original names to the stored paths.
+        """
+        real = {folder.name: os.path.realpath(folder.name) for folder in self._folders}
+        at_any_depth = [f"**/{name}" for name in _OWN_NAMES]
+        exclude = []
+        for folder in self._folders:
+            patterns = (*folder.builtin_exclusions, *at_any_depth, *folder.exclude.relative)
+            exclude += [f"{escaped(real[folder.name])}/{pattern}" for pattern in patterns]
+        with contextlib.ExitStack() as stack:
+            scratch = ""
+            if any(folder.databases for folder in self._folders):
+                made = stack.enter_context(scratch_folder(self._context, "", 0, as_root=True))
+                scratch = os.path.realpath(made.folder)
+            for folder in self._folders:
+                self._copy_databases(
+                    folder, lambda name, *_: self._copy_to(Path(scratch + name), name, algorithm)
+                )
+                logs = (f"{real[folder.name]}/{path}" for path in folder.excluded_logs(self._copies))
+                exclude += [f"!{escaped(log)}" for log in logs]
+            copies = {name: scratch + name for name in self._copies}
+            paths = list(real.values())
+            if copies:
+                paths.append(scratch)
+            begun = time.time_ns()
+            trees.save(paths, exclude)
+        changed = []
+        for folder in self._folders:
+            changed += self._walk_again(folder, begun)
+        return DumpProof(
+            str(self._where), "", (), {**self._catalog(changed), "directories": real, "copies": copies}
+        )
+
+    def _walk_again(self, folder: _Folder, begun: int) -> list[str]:
+        """Walk a directory after restic has read it, and return the files changed since `begun` (in ns).
+
+        The walk also collects the sizes for the comparison with the last backup, and the inodes that reveal
+        moved folders.
+        """
+        usage = (
+            self._comparison.begin_tree(folder.parts, folder.exclude)
+            if self._comparison
+            else Usage(folder.name, ())
+        )
+        outline = self._outlines_after[folder.name]
+        changed = []
+        for path, status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
+            usage.add(path, status.st_size)
+            if status.st_ctime_ns >= begun:
+                changed.append(f"{folder.name}/{path}")
+        usage.links = outline.links
+        return changed
+
+    def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
+        """Write a consistent copy of the SQLite database `name` to the local `file`; return its length."""
+        try:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            with file.open("wb") as opened:
+                argv = sqlite.copy_command(self._where, name)
+                write: Any = opened.write
+                return download(
+                    self._context, self._where, argv, write, what=name, algorithm=algorithm
+                ).length
+        except OSError as error:
+            file.unlink(missing_ok=True)
+            raise RunFailed(f"{error.strerror} (TMPDIR)", code="dump.failed") from error
+
+    def as_stream(self, writer: SectionWriter, tar: Tar) -> DumpProof:
+        """Write a tar of each directory, followed by consistent copies of its SQLite databases."""
+        context = self._context
+        where = self._where
+        special = [
+            folder.name for folder in self._folders if tar.gnu and needs_gnu_tar(context, where, folder.name)
+        ]
+        changed: list[str] = []
+
+        def copy(name: str, place: Place, path: str) -> int:
+            """Write a consistent copy of a SQLite database as the section `name`, and return its length."""
+            writer.stream(SQLITE, name, place, sqlite.copy_command(place, path), end_marker=b"")
+            return writer.sections[-1].length
+
+        for folder in self._folders:
+            argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
+            argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.builtin_exclusions)]
+            # All SQLite logs are saved, because it shows only after the tar whether a copy fails.
+            flags, feed = tar.excluding(folder.exclude, folder.excluded, folder.excluded_logs())
+            argv += [*flags, *(f"--exclude={name}" for name in _OWN_NAMES), "-cf", "-", "."]
+            stderr = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
+            paths = dict.fromkeys(_CHANGED.findall(stderr))
+            changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
+            if _MOVED.search(stderr):
+                text = f"entries of {folder.name} changed during the backup; moved files may be missing"
+                context.reporter.emit(Warned("files.moved", text))
+            self._copy_databases(folder, copy, torn=lambda: writer.torn)
+            if self._comparison:
+                self._comparison.measure_stream(folder.parts, folder.exclude, tar)
+        if any(folder.outline.inodes for folder in self._folders):
+            self._outlines_after = {
+                folder.name: read_outline(context, where, folder.name, folder.exclude, tar.algorithm)
+                for folder in self._folders
+            }
+        catalog = {**self._catalog(changed), "tar": GNU if tar.gnu else PLAIN, "special": special}
+        return DumpProof(str(where), "", writer.sections, catalog)
+
+    def _copy_databases(self, folder: _Folder, copy: _Copy, torn: Callable[[], bool] = lambda: False) -> None:
+        """Save a consistent copy of each SQLite database in `folder`, or record why that has failed.
+
+        `copy` stores one database and returns its length. If it fails (``dump.failed``), the backup goes on,
+        because the database is still saved as a plain file. That is impossible if `torn` says that a partial
+        copy is already in the stream. Then, as for any other error, the failure is raised.
+        """
+        for name in (f"{folder.name}/{path}" for path in folder.databases):
+            try:
+                if name != printable_name(name):
+                    raise RunFailed("its name is not UTF-8", code="dump.failed")
+                self._copies[name] = self._copy_with_fallback(name, copy, torn)
+            except RunFailed as error:
+                if error.code != "dump.failed" or torn():
+                    raise
+                # a temporary database may have been deleted since it was found
+                if any(filter_paths(self._context, self._where, '[ -e "$p" ]', "/", [name])):
+                    self._copy_failures[name] = re.sub(r"^.*? exited with \d+: ", "", error.message)
+            else:
+                self._context.reporter.emit(
+                    StepDone("dump", f"{name} is copied through SQLite", routine=True)
+                )
+
+    def _copy_with_fallback(self, name: str, copy: _Copy, torn: Callable[[], bool]) -> int:
+        """Copy a SQLite database and return the length. If that fails in a container, retry from its host.
+
+        A container may lack SQLite or a temporary directory, while this machine reaches its volume. There is
+        no retry if `torn` says that a partial copy is already in the stream.
+        """
+        try:
+            return copy(name, self._where, name)
+        except RunFailed as error:
+            can_retry = error.code == "dump.failed" and not torn() and not is_here(self._where)
+            if not can_retry:
+                raise
+            if path := host_path(self._context, self._where, name):
+                return copy(name, HostRef(), path)
+            raise
+
+    def _catalog(self, changed: Sequence[str]) -> dict[str, Any]:
+        """Return the catalog entries that trees and tars have in common, and warn of `changed` files.
+
+        Changes to a SQLite database with a consistent copy, or to its sidecars, do not count.
+        """
+        changed = sorted(
+            printable_name(name)
+            for name in changed
+            if re.sub("-(wal|shm|journal)$", "", name) not in self._copies
+        )
+        if changed:
+            text = f"changed during the backup, and saved as they were read: {some_of(changed)}"
+            self._context.reporter.emit(Warned("files.changed", text))
+        return {
+            "folders": {folder.name: folder.size for folder in self._folders},
+            EMPTY: [folder.name for folder in self._folders if folder.is_empty],
+            "changed": changed[:_MAX_CHANGED_FILES],
+            SQLITE: self._copies,
+            "sqlite_as_files": [*map(printable_name, self._copy_failures)],
+        }

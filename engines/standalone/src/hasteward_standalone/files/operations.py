@@ -1,0 +1,113 @@
+"""The operations on directories."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward import Check
+from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
+from hasteward_standalone.resources import layout, saved_folders
+
+if TYPE_CHECKING:
+    from hasteward import (
+        Contents,
+        DumpOptions,
+        DumpProof,
+        DumpSink,
+        EngineContext,
+        ExportOptions,
+        RestoreOptions,
+        RestoreOutcome,
+        RestoreSource,
+        ServerKind,
+    )
+
+
+class Operations(DatabaseOperations):
+    """See `DatabaseOperations`."""
+
+    def checks(self) -> Iterator[Check]:
+        """Check that each directory can be read, and which tar there is."""
+        from hasteward_standalone.files.checks import directory_checks
+
+        return directory_checks(self.context, self.place(), self.wanted)
+
+    def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
+        """Back up the directories."""
+        from hasteward_standalone.files.dump.run import dump
+
+        return dump(
+            self.context,
+            self.cluster,
+            self.place(),
+            sink,
+            self.wanted.path,
+            exclude=self.wanted.exclude_path,
+            trees=options.trees,
+            may_be_empty=self.wanted.may_be_empty,
+            earlier=options.earlier,
+            previous=options.previous,
+        )
+
+    def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:
+        """Extract beside the live files, and swap."""
+        from hasteward_standalone.facts.patterns import check_patterns
+        from hasteward_standalone.files.restore.run import restore
+
+        where = self.place()
+        folders = sorted({*self.wanted.path, *saved_folders(source.manifest)})
+        check_patterns("--exclude-path", self.wanted.exclude_path, folders)
+        return restore(
+            self.context,
+            self.cluster,
+            where,
+            source,
+            options,
+            into=self.wanted.targets,
+            include=self.wanted.include_path,
+            exclude=self.wanted.exclude_path,
+            ownership_by_name=self.wanted.ownership_by_name,
+        )
+
+    def kept_data(self, *, reading: bool) -> KeptDataOperations:
+        """Return the operations on the files that restores have kept in the destination directories."""
+        from hasteward_standalone.files.restore.kept_data import discard, list_kept
+        from hasteward_standalone.files.restore.kept_use import in_use
+        from hasteward_standalone.files.restore.undo import undo_restore
+
+        del reading
+        where = self.place()
+        folders = tuple(self.wanted.targets.values())
+        excluded = self.wanted.exclude_path
+        return KeptDataOperations(
+            partial(list_kept, self.context, where, folders, excluded),
+            partial(discard, self.context, where, folders),
+            partial(undo_restore, self.context, self.cluster, where, folders=folders, exclude=excluded),
+            partial(in_use, self.context, where),
+        )
+
+    def scratch_server(self) -> ServerKind:
+        """Return the kind of server in which ``verify`` restores."""
+        from hasteward_standalone.files.drill import FILES
+
+        return FILES
+
+    @staticmethod
+    def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
+        """List a backup's directories and files."""
+        from hasteward_standalone.files.collect.contents import contents
+
+        return contents(source, place, recursive=recursive)
+
+    @staticmethod
+    def export(context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
+        """Write the directories of a backup as one tar."""
+        from hasteward_standalone.files.dump.export import export
+
+        # `options` select parts of a database dump, which a backup of directories does not have.
+        if options:
+            return False
+        export(source, sink, layout(context.options).selection)
+        return True

@@ -1,0 +1,450 @@
+"""Restores directories: extracts the backup beside the live files, then swaps the two.
+
+A volume mounted inside the directory is swapped as a directory of its own, and so is every directory above
+it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    InvalidInput,
+    PhaseStarted,
+    Place,
+    Plan,
+    Refused,
+    RestoreOptions,
+    RestoreOutcome,
+    RestoreSource,
+    Reversal,
+    RunFailed,
+    Step,
+    StepDone,
+    Warned,
+    capture,
+    end_orphans,
+    outdated,
+    rounded_size,
+    some_of,
+)
+from hasteward_standalone.collect import is_here
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.backup import EMPTY, DirectoryBackup
+from hasteward_standalone.files.collect.fstab import unmounted_volume
+from hasteward_standalone.files.collect.listing import Finder
+from hasteward_standalone.files.collect.mounts import DirectoryPart
+from hasteward_standalone.files.collect.owners import OWNERS
+from hasteward_standalone.files.collect.search import repository_above
+from hasteward_standalone.files.collect.shell import (
+    RECORD,
+    measure,
+    printable_name,
+    run_restore_command,
+    script_output,
+    wipe_command,
+)
+from hasteward_standalone.files.collect.tar import GNU, Tar, check_readable, find_tar
+from hasteward_standalone.files.plan import SIDECARS, FileSelection
+from hasteward_standalone.files.restore.kept_data import delete, require_unneeded
+from hasteward_standalone.files.restore.kept_use import warn_of_holders
+from hasteward_standalone.files.restore.ownership import Ownership
+from hasteward_standalone.files.restore.site import Site, record_line, store_records
+from hasteward_standalone.files.restore.staging import DirectoryTarget, Stage, StagedDirectory
+from hasteward_standalone.files.restore.swap import (
+    Rollback,
+    Swap,
+    check_permissions,
+    recover,
+    swap_all,
+    with_recovery,
+)
+from hasteward_standalone.resources import folder_name
+
+#: the free space that a restore needs, as a multiple of the saved size
+_SPACE_FACTOR = 1.1
+#: the most files of one directory that a plan names
+_MAX_NAMED_FILES = 50
+#: Prints df for the volume that a directory is on, or would be created on. If a path prevents creating the
+#: directory, it prints that path instead.
+_SPACE = """d=$1
+while [ -n "$d" ] && [ ! -e "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
+[ -d "$d/" ] && { [ "$d" = "$1" ] || [ -w "$d/" ]; } || { printf %s "${d:-/}"; exit 0; }
+df -P -k -- "$d/"
+"""
+
+
+def restore(
+    context: EngineContext,
+    cluster: ClusterRef,
+    where: Place,
+    source: RestoreSource,
+    options: RestoreOptions,
+    *,
+    into: Mapping[str, str],
+    include: Sequence[str] = (),
+    exclude: Sequence[str] | None = (),
+    ownership_by_name: bool = False,
+) -> RestoreOutcome:
+    """Restore directories: check, show the plan, extract and verify beside the live files, and swap.
+
+    `into` maps each saved directory to its destination, which is created if it is missing. Files that match
+    `exclude`, or were excluded from the backup, stay as they are. If `exclude` is None, every file is
+    restored.
+    """
+    saved = DirectoryBackup(source)
+    tar = find_tar(context, where)
+    _check_names(saved, options, list(into))
+    ownership = Ownership.read(saved, where, by_name=ownership_by_name)
+    exclude = [] if exclude is None else sorted({*exclude, *source.manifest.excluded})
+    site = Site.read(context, where, list(into.values()))
+    site.overlap.require_free()
+    targets = []
+    for folder, path in into.items():
+        wanted = FileSelection(
+            Patterns.of(include, folder), Patterns.of(exclude, folder), saved.databases(folder)
+        )
+        if wanted.include or not include:
+            targets.append(DirectoryTarget(folder, site.folders[path], wanted, site.staying[path]))
+    states = {
+        target.path: _check_target(context, where, saved, target, force=options.force) for target in targets
+    }
+    stage = Stage(context, where, tar, saved, ownership)
+    old = site.free_name(context.run.job)
+    work = _Restore(stage, site, targets, states, options, include, exclude, old)
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}, {where}"
+    if not context.approve(work.plan(title)):
+        return RestoreOutcome(planned_only=True)
+    with _creating(context, where, work.absent), site.locked(context) as (locked, locked_site):
+        end_orphans(locked, where)
+        recovered = recover(locked, where, {path: locked_site.traces[path] for path in work.paths})
+        settled = locked_site.reread(locked) if recovered else locked_site
+        outcome = replace(work, stage=replace(stage, context=locked), site=settled).carry_out()
+    return replace(outcome, checks=(*recovered, *outcome.checks))
+
+
+@dataclass(frozen=True, slots=True)
+class _Restore:
+    """One restore of directories, from its plan to the swap.
+
+    `states` says for each destination whether it was absent, empty or swapping when the restore was planned.
+    `old` is the name of the folder for the replaced files.
+    """
+
+    stage: Stage
+    site: Site
+    targets: Sequence[DirectoryTarget]
+    states: Mapping[str, str]
+    options: RestoreOptions
+    include: Sequence[str]
+    exclude: Sequence[str]
+    old: str
+
+    @property
+    def absent(self) -> list[str]:
+        """The destination directories that did not exist when the restore was planned."""
+        return [path for path, state in self.states.items() if state == "absent"]
+
+    @property
+    def paths(self) -> list[str]:
+        """The directories that are swapped separately: destinations, volumes in them, and their parents."""
+        return [part.path for part in _all_parts(self.targets)]
+
+    def plan(self, title: str) -> Plan:
+        """Return the plan to confirm, with its steps, its notes and the live files that are replaced."""
+        stage = self.stage
+        site = self.site
+        existing = [target for target in self.targets if target.path not in self.absent]
+        steps = [f"extract {path} into {path}/{stage.name}" for path in self.states]
+        steps += [f"move the restored files into {path}" for path in self.states]
+        has_kept_files = any(traces.kept for traces in site.traces.values())
+        were_empty = set(self.states.values()) <= {"absent", "empty"} and not has_kept_files
+        notes = list(site.notes)
+        for target in self.targets:
+            if target.path == target.folder and target.path in self.absent:
+                notes.append(
+                    f"{target.path} is missing and is created; if it belongs on a volume, mount that first"
+                )
+        notes += _notes_on_destinations(stage.saved, site.where, stage.tar, self.targets)
+        notes += stage.ownership.notes(list(self.states), were_empty=were_empty)
+        notes += _notes_on_content(stage.saved, self.targets, self.include, self.exclude)
+        notes += check_permissions(stage.context, site.where, _all_parts(existing))
+        gives_up: list[str] = []
+        for target in existing:
+            gives_up += self._describe_replaced(target)
+        reversible = tuple(Step(step, Reversal.REVERSIBLE) for step in steps)
+        plan = Plan(title, reversible, tuple(gives_up), tuple(notes), after=site.overlap.last)
+        return with_recovery(plan, {path: site.traces[path] for path in self.paths})
+
+    def _describe_replaced(self, target: DirectoryTarget) -> Iterator[str]:
+        """Yield the plan's lines on which live files of `target` are replaced, and whether they are kept.
+
+        The patterns are part of the text, so that the confirmation token is valid only for these patterns.
+        """
+        fate = f"kept in {self.old}" if self.options.keep_old else "DELETED after the move"
+        only = f" that match {', '.join(self.include)}" if self.include else ""
+        but = f" except {', '.join(self.exclude)}" if self.exclude else ""
+        yield f"the files in {target.path}{only}{but} ({fate})"
+        if not self.include:
+            return
+        wanted = target.wanted
+        stage = self.stage
+        live = Finder(stage.context, stage.where, stage.tar.algorithm).all(target.path)
+        stays = wanted.exclude | Patterns.exactly(target.staying)
+        paths = sorted(path for path in live if wanted.include.begins_at(path) and not stays.matches(path))
+        for path in paths[:_MAX_NAMED_FILES]:
+            also = f"with its {', '.join(SIDECARS)}" if path in wanted.databases else "if the backup has it"
+            slash = "/" if live[path] else ""
+            yield f"{target.path}/{printable_name(path)}{slash} ({also})"
+        if paths[_MAX_NAMED_FILES:]:
+            yield f"more in {target.path} ({len(paths) - _MAX_NAMED_FILES})"
+
+    def carry_out(self) -> RestoreOutcome:
+        """Record the run, extract the backup, swap it in, and keep or delete the old files.
+
+        If extracting fails or the swap is reverted, the extracted files are removed again.
+        """
+        context = self.stage.context
+        where = self.site.where
+        run = self.stage.context.run
+        # With --no-keep-old, a directory that the restore creates gets no record, so that it equals the saved
+        # one.
+        unrecorded = () if self.options.keep_old else self.absent
+        records = {path: record for path, record in self.site.records.items() if path not in unrecorded}
+        begun = {path: record.begun(run.id, run.job) for path, record in records.items()}
+        context.reporter.emit(PhaseStarted("restore", "extracting beside the live files"))
+        try:
+            store_records(context, where, begun)
+            checks = self.stage.fill(self.targets)
+            arranged = self.stage.arrange(self.targets, self.include)
+            self._require_still_empty()
+        except BaseException:
+            self._clean_up([f"{path}/{RECORD}" for path, record in records.items() if not record.entries])
+            raise
+        swaps = []
+        rollback = Rollback(old=f"{self.old}-failed", mark=f"{run.id}-back undo {run.id}")
+        for part in _all_parts(arranged):
+            record = self.site.traces[part.path].restores
+            begun[part.path] = record.begun(run.id, run.job)
+            line = "" if part.path in unrecorded else record_line(context, record.swapped(run.id, run.job))
+            swaps.append(Swap(part, self.stage.name, self.old, f"{run.id} restore", rollback, line))
+
+        def reverted() -> None:
+            """After a reverted swap, remove the extracted files and record that the run changed nothing."""
+            self._clean_up(())
+            with contextlib.suppress(RunFailed):  # the swap's own error says more
+                store_records(context, where, begun)
+
+        swap_all(context, where, swaps, what="moving the files of {}", reverted=reverted)
+        for files in arranged:
+            context.reporter.emit(StepDone("restore", f"{files.parts.folder} has the restored files"))
+            if self.include:
+                checks += _describe_changes(files)
+        kept = [f"{swap.part.path}/{self.old}" for swap in swaps]
+        in_use = warn_of_holders(context, where, kept)
+        if not self.options.keep_old:
+            kept = [folder for folder in kept if folder in in_use or not _try_delete(context, where, folder)]
+        return RestoreOutcome(tuple(files.parts.folder for files in arranged), tuple(kept), tuple(checks))
+
+    def _require_still_empty(self) -> None:
+        """Raise Refused if files have appeared in a destination that the plan needed to be absent or empty.
+
+        Nobody has confirmed that these files may be replaced.
+        """
+        for target in self.targets:
+            path = target.path
+            guarded = _must_be_empty(target, force=self.options.force)
+            relied = path in self.absent or (guarded and self.states[path] == "empty")
+            if relied and measure(self.stage.context, self.site.where, path, sized=False).obstacle != "empty":
+                raise outdated(f"files were put into {path}")
+
+    def _clean_up(self, new_records: Sequence[str]) -> None:
+        """Remove the extracted files, and the record folders that this run created. A failure only warns."""
+        context = self.stage.context
+        try:
+            self.stage.discard(self.paths)
+            for folder in new_records:
+                context.check_lease()
+                capture(context, self.site.where, wipe_command(folder))
+        except HastewardError as error:
+            context.reporter.emit(Warned("restore.left", f"{error.message}; the next restore cleans up"))
+
+
+def _all_parts(directories: Iterable[DirectoryTarget | StagedDirectory]) -> list[DirectoryPart]:
+    """Return the separately swapped parts of all these directories, in order."""
+    parts: list[DirectoryPart] = []
+    for directory in directories:
+        parts += directory.parts.parts
+    return parts
+
+
+def _describe_changes(files: StagedDirectory) -> Iterator[str]:
+    """Yield the result lines that name the entries which a partial restore has replaced and added."""
+    for verb, paths in (("replaced", files.replaced), ("added", files.added)):
+        if paths:
+            yield f"{verb}: {some_of([f'{files.parts.folder}/{printable_name(path)}' for path in paths])}"
+
+
+@contextlib.contextmanager
+def _creating(context: EngineContext, where: Place, paths: Sequence[str]) -> Iterator[None]:
+    """Create the directories `paths`. If the block fails, remove the directories that are still empty."""
+    if paths:
+        failure = f"{', '.join(paths)} cannot be created in {where}"
+        run_restore_command(context, where, ["mkdir", "-p", "--", *paths], failure)
+    try:
+        yield
+    except BaseException:
+        if paths:
+            with contextlib.suppress(HastewardError):
+                capture(context, where, ["rmdir", "--", *paths])
+        raise
+
+
+def _try_delete(context: EngineContext, where: Place, folder: str) -> bool:
+    """Delete a folder with replaced files, and return whether that worked.
+
+    The restore itself is done, so a failure is only a warning.
+    """
+    try:
+        require_unneeded(context, where, folder)
+        delete(context, where, folder)
+    except (Refused, RunFailed) as error:
+        context.reporter.emit(Warned("restore.old_stayed", error.message))
+        return False
+    return True
+
+
+def _must_be_empty(target: DirectoryTarget, *, force: bool) -> bool:
+    """Return whether the destination has to be empty: a full restore to another path, without --force."""
+    return target.path != target.folder and not (force or target.wanted.include)
+
+
+def _check_names(saved: DirectoryBackup, options: RestoreOptions, folders: Sequence[str]) -> None:
+    """Raise InvalidInput if the snapshot lacks one of `folders`, or if databases were selected."""
+    unknown = [folder for folder in folders if folder not in saved.sizes]
+    if unknown or options.databases:
+        raise InvalidInput(
+            f"the snapshot has no directory {', '.join(unknown) or ', '.join(options.databases)}",
+            hint=f"name one that it has with --path: {', '.join(saved.sizes)}",
+            code="restore.no_such_database",
+        )
+
+
+def _check_target(
+    context: EngineContext, where: Place, saved: DirectoryBackup, target: DirectoryTarget, *, force: bool
+) -> str:
+    """Raise if the destination cannot take the files: missing, in a repository, not empty, or too small.
+
+    Return its state: ``absent``, ``empty``, ``swapping``, or "" if it has entries.
+    """
+    path = target.path
+    # `target.folder` is the saved path, which differs from the destination with --into.
+    elsewhere = target.path != target.folder
+    _, state = measure(context, where, path, sized=False)
+    original_is_missing = state == "absent" and not elsewhere
+    volume = unmounted_volume(path) if original_is_missing and is_here(where) else ""
+    if volume:
+        raise InvalidInput(
+            f"there is no directory {path} in {where}: {volume} is in /etc/fstab, but not mounted",
+            hint="mount it; to restore without that volume, create the directory",
+            code="files.absent",
+        )
+    # Only a full restore on this machine creates a missing directory. In a container, it would be created
+    # outside any volume, and be lost with the container.
+    if original_is_missing and (target.wanted.include or not is_here(where)):
+        raise InvalidInput(
+            f"there is no directory {path} in {where}", hint="create it, empty", code="files.absent"
+        )
+    repository = repository_above(context, where, path) if elsewhere else ""
+    if repository:
+        raise Refused(
+            f"{path} in {where} is a part of the repository {repository}",
+            hint="name a new directory with --into",
+            code="restore.files",
+        )
+    if not state and _must_be_empty(target, force=force):
+        raise Refused(
+            f"{path} in {where} is not empty, and the restore would replace all that is in it",
+            hint="name a new directory with --into, or give --force",
+            code="restore.not_empty",
+        )
+    _require_space(context, where, saved, target)
+    return state
+
+
+def _require_space(
+    context: EngineContext, where: Place, saved: DirectoryBackup, target: DirectoryTarget
+) -> None:
+    """Raise if the destination cannot be created, or the backup does not fit beside the live files."""
+    path = target.path
+    # The size of a partial restore is unknown until the backup is read.
+    needed = 0 if target.wanted.include else round(saved.sizes[target.folder] * _SPACE_FACTOR)
+    output = script_output(context, where, _SPACE, path)
+    if output.startswith("/"):
+        raise InvalidInput(
+            f"{path} cannot be created in {where}: {output} is not a writable directory",
+            hint="name another one with --into",
+            code="files.absent",
+        )
+    free = _free(output, path)
+    if free < needed:
+        raise Refused(
+            f"{path} has {rounded_size(free)} free; the restore needs {rounded_size(needed)}"
+            " beside the live files",
+            hint="enlarge the volume, or free some space on it; see hasteward get kept",
+            code="restore.space",
+        )
+
+
+def _notes_on_destinations(
+    saved: DirectoryBackup, where: Place, tar: Tar, targets: Sequence[DirectoryTarget]
+) -> Iterator[str]:
+    """Yield the plan's notes on the destinations. Raise Refused if the tar there would damage files."""
+    for target in targets:
+        if target.path != target.folder:
+            yield f"{target.folder} goes to {target.path}"
+        for volume in target.parts.volumes:
+            yield f"{volume} is a separate volume and is restored too"
+        for path in target.parts.left:
+            yield f"{path} is a mount point or inaccessible, and cannot be replaced: it is left as it is"
+    if is_here(where) and saved.tree and OWNERS not in saved.catalog:
+        yield "files keep the numeric ids of their owners: on a new host, check them with ls -l"
+    if saved.catalog.get("tar") == GNU:
+        special = [folder_name(path) for path in saved.catalog.get("special") or ()]
+        yield from check_readable(tar, where, special=any(target.folder in special for target in targets))
+    if saved.tree and not is_here(where):
+        yield from check_readable(tar, where, special=False)
+        yield f"restic's tar for {where} has no pipes and no devices, and hard links become separate files"
+
+
+def _notes_on_content(
+    saved: DirectoryBackup, targets: Sequence[DirectoryTarget], include: Sequence[str], exclude: Sequence[str]
+) -> Iterator[str]:
+    """Yield the plan's notes on what is not restored, and on what is empty or doubtful in the snapshot."""
+    if skipped := [name for name in saved.sizes if all(name != target.folder for target in targets)]:
+        yield f"in the snapshot, but not restored: {', '.join(skipped)}"
+    if empty := [target.folder for target in targets if target.folder in saved.catalog.get(EMPTY, ())]:
+        yield f"EMPTY in the snapshot: {', '.join(empty)}"
+    if include:
+        yield f"only what matches {', '.join(include)} is replaced"
+    if exclude:
+        yield f"what matches {', '.join(exclude)} is not restored, and stays where it is"
+    if changed := saved.catalog.get("changed"):
+        yield f"changed during the backup: {some_of(changed)}"
+    if as_files := saved.catalog.get("sqlite_as_files"):
+        yield f"SQLite databases that were saved as files, and may be inconsistent: {some_of(as_files)}"
+
+
+def _free(printed: str, folder: str) -> int:
+    """Return the free bytes in the output of ``df -P -k``. Raise RunFailed if it cannot be parsed."""
+    try:
+        # the device and the mount point may both contain spaces
+        return int(re.findall(r" \d+ +\d+ +(-?\d+) +(?:\d+%|-) ", printed.splitlines()[1])[0]) * 1024
+    except IndexError as error:
+        raise RunFailed(f"the free space of {folder} could not be read", code="files.room") from error

@@ -1,0 +1,320 @@
+"""Writes the files of a backup beside the live ones, and decides which of them a restore moves in."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
+
+from hasteward import EngineContext, InvalidInput, Place, capture, upload
+from hasteward_standalone.collect import is_here
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup
+from hasteward_standalone.files.collect.listing import Finder
+from hasteward_standalone.files.collect.mounts import DirectoryParts
+from hasteward_standalone.files.collect.search import search
+from hasteward_standalone.files.collect.shell import (
+    NEW_PREFIX,
+    NEXT_PATH,
+    PREFIX,
+    WIPE,
+    path_lines,
+    run_restore_command,
+    wipe_command,
+)
+from hasteward_standalone.files.collect.sqlite import recognize_databases
+from hasteward_standalone.files.collect.tar import Tar
+from hasteward_standalone.files.plan import (
+    FileSelection,
+    Listing,
+    SwapScope,
+    ancestors,
+    entries_to_restore,
+    parent,
+    swap_scope,
+    with_sidecar_names,
+)
+from hasteward_standalone.files.restore.ownership import Ownership
+from hasteward_standalone.files.restore.swap import limit_swap
+from hasteward_standalone.files.restore.volumes import distribute_to_parts
+from hasteward_standalone.resources import folder_name
+
+#: Not with -C, which takes a backslash for an escape. tar stops reading at its end marker, and the digest
+#: needs the padding after that too.
+_EXTRACT = """trap : TERM
+n=$1; shift
+unset TAR_OPTIONS
+mkdir -- "$n" && cd -- "$n" && tar "$@" --numeric-owner -xpf - && exec cat >/dev/null"""
+#: $1 is where restic has written, $2 the name of the directory in it, $3 its destination
+_TAKE = """if [ -d "$1/$2" ]; then mv -- "$1/$2" "$3"; else mkdir -- "$3"; fi || exit
+[ ! -e "$1" ] || rmdir -- "$1"
+"""
+#: for scripts: runs a command while $1, which may have been saved read-only, can be written
+_OPENED = """opened() {
+  if [ -w "$1" ]; then shift; "$@"; else chmod u+w -- "$1" && (shift; "$@") && chmod u-w -- "$1"; fi
+}
+"""
+#: Replaces the content of the database $2 in the folder $1 with its copy; owner, mode and times stay. It is
+#: passed over if it was deleted or became a link before it was saved.
+_DATABASE = (
+    _OPENED
+    + r"""cd -P -- "$1" && top=$PWD && f=./$2 && d=${f%/*} || exit
+[ -f "$f" ] && [ ! -L "$f" ] && (cd -P -- "$d" && [ "$PWD" = "$top${d#.}" ]) || exec cat >/dev/null
+t=.hasteward-time
+fill() { cat >"$f"; }
+touch -r "$d" $t.d && touch -r "$f" $t.f && opened "$f" fill &&
+  opened "$d" rm -f -- "$f-wal" "$f-shm" "$f-journal" && touch -r $t.f "$f" && touch -r $t.d "$d" &&
+  rm $t.f $t.d
+"""
+)
+_DROP = WIPE + NEXT_PATH + _OPENED + 'while next_path; do p=$1/$p; opened "${p%/*}" wipe "$p" || exit; done'
+
+
+@dataclass(frozen=True, slots=True)
+class DirectoryTarget:
+    """The saved directory `folder`, and where it goes. `staying` is what hasteward needs there."""
+
+    folder: str
+    parts: DirectoryParts
+    wanted: FileSelection
+    staying: Sequence[str]
+
+    @property
+    def path(self) -> str:
+        """The live directory."""
+        return self.parts.folder
+
+
+@dataclass(frozen=True, slots=True)
+class StagedDirectory:
+    """The `parts` of a directory that are ready for their swaps.
+
+    The other fields are set only if some live entries stay. `extracted` are all paths from the backup, and
+    `incoming` those that move in. The swapped entries are `replaced` if they are live now, and otherwise
+    `added`.
+    """
+
+    parts: DirectoryParts
+    extracted: Collection[str] = ()
+    incoming: Collection[str] = ()
+    replaced: Sequence[str] = ()
+    added: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """The folders ``.hasteward-new-JOB-RUN`` of one restore."""
+
+    context: EngineContext
+    where: Place
+    tar: Tar
+    saved: DirectoryBackup
+    ownership: Ownership
+
+    @property
+    def name(self) -> str:
+        """The name of this run's folder for extracted files, which is the same in each directory."""
+        return f"{NEW_PREFIX}{self.context.run.job}-{self.context.run.id}"
+
+    @property
+    def _restic_folder(self) -> str:
+        """The name of the temporary folder that restic restores into."""
+        return self.name.replace(NEW_PREFIX, f"{NEW_PREFIX}tree-")
+
+    def fill(self, targets: Sequence[DirectoryTarget]) -> list[str]:
+        """Extract the backup beside the live files, and return a line for each item that was verified.
+
+        Each extracted SQLite database is then overwritten with its consistent copy from the backup.
+        """
+        by_folder = {target.folder: target for target in targets}
+        databases = {}  # by saved path: the staging folder, and the path in it
+        for target in targets:
+            for path in self.saved.databases(target.folder):
+                if target.wanted.includes(path):
+                    databases[f"{target.folder}/{path}"] = (f"{target.path}/{self.name}", path)
+        checks = []
+        if self.saved.tree and is_here(self.where):
+            checks = [self._extract_with_restic(by_folder.pop(target.folder)) for target in targets]
+        for name, chunks, digest in self._uploads([*by_folder, *databases], by_folder):
+            self.context.check_lease()
+            if name in databases:
+                argv = ["sh", "-c", _DATABASE, "sh", *databases[name]]
+            else:
+                argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self.name}", *self.tar.extract]
+            length = self._upload(argv, chunks, f"the files of {name}", digest)
+            checks.append(f"{name}: {length} bytes, digest verified")
+        return checks
+
+    def _uploads(
+        self, names: Sequence[str], targets: Mapping[str, DirectoryTarget]
+    ) -> Iterable[tuple[str, Chunks, str]]:
+        """Yield the name, the bytes to upload and the digest of each directory or SQLite copy.
+
+        `targets` has the directories among `names`. A restic tree, or a selection of files, is repacked into
+        a new tar. The digest is the manifest's if the stored bytes are sent unchanged and the destination has
+        the same algorithm. Otherwise it is "", and the upload computes it.
+        """
+        if self.saved.tree or any(target.wanted.include for target in targets.values()):
+            for name, chunks in self.saved.read(names):
+                if name not in targets:
+                    yield name, chunks, ""
+                    continue
+                wanted = targets[name].wanted
+                is_wanted = wanted.extracted.matches if wanted.include else wanted.includes
+                yield name, self.saved.repacked(name, chunks, is_wanted), ""
+            return
+        for section, stored in self.saved.sections(names):
+            if self.tar.algorithm == section.algorithm:
+                yield folder_name(section.name), stored.fed(), section.fed_digest
+            else:
+                yield folder_name(section.name), stored, ""
+
+    def _extract_with_restic(self, target: DirectoryTarget) -> str:
+        """Let restic restore a local directory into its staging folder; return a line on what was
+        verified.
+        """
+        assert self.saved.tree  # noqa: S101  for the type checker
+        self.context.check_lease()
+        place = self.saved.place(target.folder)
+        into = f"{target.path}/{self._restic_folder}"
+        self.saved.tree.restore_path(place, into, include=target.wanted.extracted.relative)
+        # restic's folder is still closed to other users, so none of them can put a link in the way
+        self.ownership.apply(Path(into, PurePosixPath(place).name))
+        self._run(["sh", "-c", _TAKE, "sh", into, PurePosixPath(place).name, f"{target.path}/{self.name}"])
+        return f"{target.folder}: every piece of every file verified by restic"
+
+    def arrange(self, targets: Sequence[DirectoryTarget], include: Sequence[str]) -> list[StagedDirectory]:
+        """Prepare the extracted files for the swaps, and return the directories that have something to swap.
+
+        Raise InvalidInput if nothing would be restored, at all or for a pattern in `include`.
+        """
+        arranged = {target.folder: self._arrange_directory(target) for target in targets}
+        extracted = {folder: files.extracted for folder, files in arranged.items()}
+        incoming = {folder: files.incoming for folder, files in arranged.items()}
+        for pattern in include:
+            if not _matches_any(pattern, extracted):
+                raise InvalidInput(
+                    f"nothing in the snapshot matches --include-path {pattern}",
+                    hint="a pattern that begins with a slash is a full path; to see the files:"
+                    f" hasteward ls --snapshot {self.saved.source.snapshot_id[:8]} --recursive",
+                    code="restore.no_such_file",
+                )
+            if not _matches_any(pattern, incoming):
+                raise _nothing_restored_error(f"all that matches --include-path {pattern}")
+        if not any(files.parts.parts for files in arranged.values()):
+            raise _nothing_restored_error("every file")
+        return [files for files in arranged.values() if files.parts.parts]
+
+    def _arrange_directory(self, target: DirectoryTarget) -> StagedDirectory:
+        """Prepare one directory for its swaps.
+
+        Unwanted files are deleted from the staging folder, and the rest is distributed to the volumes. If
+        some live entries have to stay, each swap is limited to the entries that it replaces.
+        """
+        context = self.context
+        where = self.where
+        # Search again, because a repository may have been created during the extraction.
+        staying = {*target.staying, *search(context, where, target.path).staying}
+        wanted = replace(target.wanted, exclude=target.wanted.exclude | Patterns.exactly(sorted(staying)))
+        if not (wanted.include or wanted.exclude):
+            return StagedDirectory(distribute_to_parts(context, where, target.parts, self.name))
+        finder = Finder(context, where, self.tar.algorithm)
+        live = dict.fromkeys(staying, True) | finder.all(target.path)
+        extracted = finder.all(f"{target.path}/{self.name}")
+        wanted = replace(wanted, databases=self._sqlite_databases(target, live, extracted))
+        staged = entries_to_restore(wanted, extracted)
+        self._delete_unwanted(target, extracted, staged)
+        part_paths = [part.below for part in target.parts.parts]
+        left = [path.removeprefix(f"{target.path}/") for path in target.parts.left]
+        scope = swap_scope(wanted, live, staged, parts=part_paths, left=left)
+        parts = distribute_to_parts(context, where, target.parts, self.name)
+        if scope is None:
+            return StagedDirectory(parts)
+        swapped, moved = self._limit_swaps(target, parts, scope, staged)
+        return StagedDirectory(
+            swapped,
+            extracted,
+            incoming=[path for path in staged if moved.intersection((path, *ancestors(path)))],
+            replaced=sorted(moved & live.keys()),
+            added=sorted(moved & (staged.keys() - live.keys())),
+        )
+
+    def _sqlite_databases(self, target: DirectoryTarget, live: Listing, extracted: Listing) -> set[str]:
+        """Return the SQLite databases that the backup names, plus others recognised by their sidecars.
+
+        A database must be swapped together with its -wal, -shm and -journal files, because those of another
+        version would corrupt it.
+        """
+        databases = set(target.wanted.databases)
+        candidates = [path for path in with_sidecar_names(live, extracted) if path not in databases]
+        for folder in (target.path, f"{target.path}/{self.name}"):
+            databases.update(recognize_databases(self.context, self.where, folder, candidates))
+        return databases
+
+    def _delete_unwanted(self, target: DirectoryTarget, extracted: Listing, staged: Listing) -> None:
+        """Delete the `extracted` entries that are not in `staged` from the staging folder."""
+        unwanted = (path for path in extracted if path not in staged)
+        outermost = [path for path in unwanted if "/" not in path or staged.get(parent(path))]
+        if outermost:
+            argv = ["sh", "-c", _DROP, "sh", f"{target.path}/{self.name}"]
+            self._upload(argv, [path_lines(outermost)], f"leaving out files of {target.folder}")
+
+    def _limit_swaps(
+        self, target: DirectoryTarget, parts: DirectoryParts, scope: SwapScope, staged: Listing
+    ) -> tuple[DirectoryParts, set[str]]:
+        """Limit each part's swap to its share of `scope`, and delete the staging folders of idle parts.
+
+        Return the parts that are swapped, and the paths that move, relative to the directory.
+        """
+        part_paths = [part.below for part in target.parts.parts]
+        swapped = []
+        moved: set[str] = set()
+        for part in parts.parts:
+            source = f"{part.path}/{self.name}"
+            share = scope.within(part.below, part_paths)
+            if not (scope.paths and (share.paths or share.complete)):
+                self._run(wipe_command(source))
+                continue
+            if target.wanted.include or (part.below and part.below not in staged):
+                # Without this marker, the directory itself keeps its owner and mode.
+                self._run(["rm", "-f", "--", f"{source}/{PREFIX}own"])
+            limit_swap(self.context, self.where, source, share, self.tar.algorithm)
+            swapped.append(part)
+            moved.update(f"{part.below}/{path}".lstrip("/") for path in share.paths)
+        return replace(parts, parts=tuple(swapped)), moved
+
+    def discard(self, paths: Iterable[str]) -> None:
+        """Delete this run's staging folders in these directories, as far as that is possible."""
+        for path in paths:
+            for name in (self.name, self._restic_folder):
+                capture(self.context, self.where, wipe_command(f"{path}/{name}"))
+
+    def _upload(self, argv: Sequence[str], chunks: Chunks, what: str, known: str = "") -> int:
+        """Stream `chunks` into a command and return their length. `known` is their digest, or ""."""
+        algorithm = self.tar.algorithm
+        return upload(
+            self.context, self.where, argv, chunks, what=what, algorithm=algorithm, known=known
+        ).length
+
+    def _run(self, argv: Sequence[str]) -> None:
+        """Run a command on the staged files. Raise RunFailed if it fails."""
+        failure = f"the files could not be prepared in {self.where}"
+        run_restore_command(self.context, self.where, argv, failure, "no live file was changed")
+
+
+def _matches_any(pattern: str, paths_by_folder: Mapping[str, Collection[str]]) -> bool:
+    """Return whether an ``--include-path`` pattern matches a relative path of any saved directory."""
+    for folder, paths in paths_by_folder.items():
+        patterns = Patterns.of([pattern], folder)
+        if any(patterns.matches(path) for path in paths):
+            return True
+    return False
+
+
+def _nothing_restored_error(what: str) -> InvalidInput:
+    return InvalidInput(
+        f"nothing was restored, because {what} stays as it is: it is excluded, mounted, a repository,"
+        " needed by hasteward, or the WAL or journal of a SQLite database",
+        hint="restore it to another place with --into; for SQLite, name the database file itself",
+        code="restore.no_such_file",
+    )

@@ -1,0 +1,51 @@
+"""Identifies a server: by its own identifiers, and by the StatefulSet of its pod."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward import (
+    PODS,
+    ClusterRef,
+    EngineContext,
+    Identity,
+    Place,
+    PodRef,
+    short,
+)
+from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.operations import operations_on
+
+#: the StatefulSet's UID is stable; that of a pod or of a Deployment's ReplicaSet changes
+STATEFUL_SET_UID = "statefulset-uid"
+
+
+def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
+    """Read the identifiers that tell this server from another of the same name.
+
+    They are the server's own, and the UID of its StatefulSet if that stands for this server alone. Returns
+    None for directories and MongoDB, which have none.
+    """
+    wanted = parse_settings(context.options, some_paths=True)
+    context = short(context)
+    identified = operations_on(context, cluster, wanted).identify()
+    if identified is None:
+        return None
+    identity, where = identified
+    if wanted.db_host:
+        return identity  # one pod with client programs may serve many servers
+    if wanted.selector:
+        return identity  # some operators give each member a StatefulSet of its own
+    return replace(identity, identifiers={**identity.identifiers, **_stateful_set_identifier(context, where)})
+
+
+def _stateful_set_identifier(context: EngineContext, where: Place) -> dict[str, str]:
+    """Return the UID of the pod's StatefulSet as an identifier; empty if there is no such owner."""
+    if not isinstance(where, PodRef):
+        return {}
+    pods = context.kubernetes.list(PODS, where.namespace)
+    for pod in pods:
+        for owner in pod["metadata"].get("ownerReferences") or ():
+            if pod["metadata"]["name"] == where.name and owner.get("kind") == "StatefulSet":
+                return {STATEFUL_SET_UID: str(owner["uid"])}
+    return {}

@@ -1,0 +1,337 @@
+"""Runs MongoDB's tools. The password is in a configuration that they read from a pipe.
+
+They are also all that is needed to administer the server: the prelude of a dump lists its collections, and
+an oplog of ours carries commands. A login that may not apply one inserts and drops with mongoimport.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import posixpath
+import re
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+import bson
+
+from hasteward import (
+    Algorithm,
+    Coprocess,
+    DependencyError,
+    EngineContext,
+    Place,
+    RunFailed,
+    capture,
+    coprocess,
+    download,
+    upload,
+)
+from hasteward_sql.address import Address, Tls
+from hasteward_sql.login import connection_hint
+from hasteward_standalone.mongo.collect.archive import (
+    OPLOG,
+    ArchiveReader,
+    ArchiveWriter,
+    Collection,
+    CollectionName,
+    Documents,
+    Piece,
+    Prelude,
+)
+from hasteward_standalone.mongo.collect.oplog import as_pieces
+
+PORT = 27017
+#: the database of users who log in by their certificate
+EXTERNAL = "$external"
+#: the option that also loads documents that are older than their collection's validator
+BYPASS = "--bypassDocumentValidation"
+#: part of the error when a validator rejects a document
+VALIDATION_FAILED = "failed validation"
+#: With --quiet, the tools do not say why they fail. Without, their progress bars would hide a stall.
+_DUMP = r"""trap : TERM
+{ said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
+status=$?
+printf '%s\n' "$said" | tail -n 5 >&2
+exit "$status"
+"""
+#: Arguments: seconds, a database that the login can read, the program, its options in quotes, those of the
+#: connection. An index is built in silence, so a line is printed whenever the server answers another client;
+#: one that hangs is still a stall. A new child of a shell that traps TERM can lose that signal, so the trap
+#: is set after the heartbeat has started, and the heartbeat ends its own child with KILL.
+_LOAD = r"""t=$1 d=$2 p=$3 o=$4 f=$(cat <&7); shift 4
+command -v "$p" >/dev/null || { echo "$p is not installed" >&2; exit 127; }
+{
+  trap 'kill -KILL "$!"; wait; exit' TERM
+  while :; do
+    sleep "$t" &
+    wait "$!"
+    printf '%s\n' "$f" | mongodump --archive --config=/dev/stdin "$@" --db="$d" -c hasteward_none &
+    wait "$!" && echo >&3
+  done
+} 3>&2 >/dev/null 2>&1 </dev/null &
+k=$!
+trap : TERM
+exec 9<&0
+eval "set -- \"\$@\" $o"
+said=$(trap : TERM; printf '%s\n' "$f" | "$p" --config=/dev/fd/7 "$@" 7<&0 <&9 2>&1)
+status=$?
+{ kill "$k"; wait "$k"; } 2>/dev/null
+[ "$status" = 0 ] || printf '%s\n' "$said" | tail -n 5 | cut -c 1-1500 >&2
+exit "$status"
+"""
+#: heartbeats per stall timeout
+_HEARTBEATS = 4
+_FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
+_CLOSED = re.compile(r"EOF|connection reset|broken pipe|unexpectedly closed")
+_HINTS = {
+    "exited with 137": "it was killed, most likely for lack of memory: raise the limit where it runs",
+    "not authorized": "a backup needs the role backup; a restore needs the role restore too",
+    "NotWritablePrimary|NotPrimary|not primary": "restore into the primary: --db-host HOST",
+    VALIDATION_FAILED: (
+        "--force restores with validationLevel off; or grant the role dbOwner, which can bypass it"
+    ),
+    "renames occur|oplog overflow": "run it again: a rename, or too small an oplog, leaves no single moment",
+}
+
+
+class _Listed(Exception):
+    """Ends a dump after its prelude."""
+
+    def __init__(self, prelude: Prelude) -> None:
+        self.prelude = prelude
+
+
+@dataclass(frozen=True, slots=True)
+class Client:
+    """MongoDB's tools in `place`, and their login.
+
+    Without a `user` or an `auth_database` they do not authenticate. `scratch` marks a server that no other
+    run can reach. `home` is a database that the login can read.
+    """
+
+    place: Place
+    algorithm: Algorithm
+    address: Address
+    user: str = ""
+    password: str = field(default="", repr=False)
+    auth_database: str = ""
+    scratch: bool = False
+    home: str = "admin"
+
+    def __str__(self) -> str:
+        return self.address.seen_from(self.place)
+
+    def listing(self, context: EngineContext, *options: str) -> Prelude:
+        """List the server's collections: start a dump with these options, and stop it after the prelude."""
+
+        def stop(piece: Piece) -> None:
+            assert isinstance(piece, Prelude)  # noqa: S101  it is the first; for the type checker
+            raise _Listed(piece)
+
+        try:
+            self.dump(context, stop, *options)
+        except _Listed as listed:
+            return listed.prelude
+        raise AssertionError  # an archive without a prelude is Unproven
+
+    def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
+        """Run mongodump and pass each piece to `take`. The archive is verified only when this returns."""
+        reader = ArchiveReader()
+
+        def write(data: bytes | memoryview) -> None:
+            for piece in reader.feed(data):
+                take(piece)
+
+        argv = [*self._shell_command(_DUMP), *self._login_options(), *options]
+        with self.explaining_errors():
+            feed = self._configuration(context)
+            download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
+        reader.finish()
+
+    def dump_collection(
+        self, context: EngineContext, take: Callable[[Piece], None], name: CollectionName
+    ) -> None:
+        """Dump a single collection, and pass each piece of the archive to `take`."""
+        self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}")
+
+    def documents(self, context: EngineContext, name: CollectionName) -> list[dict[str, Any]]:
+        """Return all documents of a small collection, sorted by ``_id``."""
+        pieces: list[Piece] = []
+        self.dump_collection(context, pieces.append, name)
+        rows: list[dict[str, Any]] = []
+        for piece in pieces:
+            if isinstance(piece, Documents):
+                rows += [bson.decode(document) for document in piece.documents]
+        return sorted(rows, key=lambda row: row["_id"])
+
+    def start_script(
+        self, context: EngineContext, script: str, arguments: Sequence[str], *, what: str
+    ) -> contextlib.AbstractContextManager[Coprocess]:
+        """Start a shell script as a coprocess, with all that it needs to call the tools.
+
+        Its arguments are `arguments`, followed by the login options. The YAML with the URI and the password
+        arrives through a pipe. `what` names the script in messages.
+        """
+        argv = [*self._shell_command(script), *arguments, *self._login_options()]
+        return coprocess(context, self.place, argv, what=what, feed=self._configuration(context))
+
+    def load(self, context: EngineContext, pieces: Iterable[Piece], *options: str, what: str) -> None:
+        """Load the pieces of an archive with mongorestore. `what` names the action in messages."""
+        self._send(
+            context, "mongorestore", ["--archive", *options], map(ArchiveWriter().encode, pieces), what=what
+        )
+
+    def import_json(
+        self,
+        context: EngineContext,
+        name: CollectionName,
+        documents: Sequence[Mapping[str, Any]],
+        *options: str,
+    ) -> None:
+        """Insert documents with mongoimport."""
+        import_options = [
+            f"--db={name.database}",
+            f"--collection={name.collection}",
+            "--stopOnError",
+            *options,
+        ]
+        text = "\n".join(map(json.dumps, documents)) + "\n"
+        self._send(context, "mongoimport", import_options, [text.encode()], what=f"writing to {name}")
+
+    def _send(
+        self,
+        context: EngineContext,
+        program: str,
+        program_options: Sequence[str],
+        chunks: Iterable[bytes],
+        *,
+        what: str,
+    ) -> None:
+        """Stream `chunks` into mongorestore or mongoimport.
+
+        The script prints heartbeats while the server answers, so that a silent index build is not a stall.
+        """
+        heartbeat_seconds = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
+        argv = [
+            *self._shell_command(_LOAD),
+            str(heartbeat_seconds),
+            self.home,
+            program,
+            shlex.join(program_options),
+            *self._login_options(),
+        ]
+        feed = self._configuration(context)
+        with self.explaining_errors():
+            upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
+
+    def _shell_command(self, script: str) -> list[str]:
+        """Return the command that runs a shell script, in the socket's folder if the address is a socket.
+
+        The tools turn the path of a socket into lower case, so they are given only its file name.
+        """
+        folder = posixpath.dirname(self.address.host) if self.address.socket else ""
+        if folder:
+            script = f"cd {shlex.quote(folder)} || exit\n{script}"
+        return ["sh", "-c", script, "sh"]
+
+    def _login_options(self) -> list[str]:
+        """Return the tools' options for logging in, without the password, which is passed in ``--config``."""
+        login = [f"--username={self.user}"] if self.user else []
+        if self.auth_database == EXTERNAL and not self.password:
+            login.append("--authenticationMechanism=MONGODB-X509")
+        if login:
+            login.append(f"--authenticationDatabase={self.auth_database or 'admin'}")
+        return ["--serverSelectionTimeout=10", *login]
+
+    def _configuration(self, context: EngineContext) -> str:
+        """Return the YAML for the tools' ``--config``, with the connection URI and the password.
+
+        This keeps both off the command line.
+        """
+        address = self.address
+        query = {"appName": f"hasteward-{context.run.id}"}
+        if address.tls is Tls.REQUIRE:
+            query |= {"tls": "true", "tlsInsecure": "true"}
+        elif address.tls is Tls.VERIFY or address.cert:
+            query |= {"tls": "true"}
+            if address.ca:
+                query |= {"tlsCAFile": address.ca}
+        if address.key:
+            query |= {"tlsCertificateFile": address.cert, "tlsPrivateKeyFile": address.key}
+        elif address.cert:
+            query |= {"tlsCertificateKeyFile": address.cert}
+        replica_set, _, host = (address.text or "localhost").rpartition("/")
+        if address.socket:
+            host = _percent_encoded(host)
+        elif replica_set:
+            query |= {"replicaSet": replica_set}
+        options = "&".join(f"{name}={_percent_encoded(value)}" for name, value in query.items())
+        values = {"uri": f"mongodb://{host}/?{options}", "password": self.password}
+        return "".join(f'{name}: "{_yaml_escaped(value)}"\n' for name, value in values.items() if value)
+
+    @contextlib.contextmanager
+    def explaining_errors(self) -> Iterator[None]:
+        """Shorten a failure of the tools to its cause, and add the remedy."""
+        try:
+            yield
+        except RunFailed as error:
+            message = _FAILED.sub(r"\1", error.message)
+            hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, message))
+            hint = connection_hint(message, self.place, given=bool(self.password)) or next(hints, error.hint)
+            if "--db-user" in hint:
+                hint += ", and --auth-database NAME the database of that user"
+            if self.address.tls and not self.address.cert and _CLOSED.search(message):
+                hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
+            raise RunFailed(message, hint=hint, code=error.code) from error
+
+
+def _percent_encoded(text: str) -> str:
+    return re.sub(rb"[^\w./-]", lambda match: b"%%%02X" % match[0][0], text.encode()).decode()
+
+
+def _yaml_escaped(text: str) -> str:
+    """Escape text for a double-quoted YAML string."""
+    return re.sub(r"[^\w]", lambda match: f"\\U{ord(match[0]):08x}", text, flags=re.ASCII)
+
+
+def oplog_archive(server: Prelude, entries: Sequence[Mapping[str, Any]]) -> list[Piece]:
+    """Return an archive that holds only these oplog entries, for mongorestore to replay on `server`.
+
+    This is how commands are run without a MongoDB shell or driver.
+    """
+    return [Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),)), *as_pieces(entries)]
+
+
+def insert(name: CollectionName, document: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the oplog entry that inserts a document, or replaces the one with its ``_id``."""
+    return {"op": "i", "ns": str(name), "o": document}
+
+
+def command(database: str, **body: Any) -> Mapping[str, Any]:
+    """Return the oplog entry of a command; its name is the first key."""
+    return {"op": "c", "ns": f"{database}.$cmd", "o": body}
+
+
+def drop(name: CollectionName) -> Mapping[str, Any]:
+    """Return the oplog entry that drops a collection or a view."""
+    return command(name.database, drop=name.collection)
+
+
+def find_tools(context: EngineContext, place: Place) -> Algorithm:
+    """Check that `place` has mongodump, and return the digest algorithm that is available there.
+
+    Raise DependencyError if mongodump is missing.
+    """
+    answer = capture(context, place, ["sh", "-c", "command -v mongodump"])
+    if answer.exit_status != 0:
+        raise missing_tool_error("mongodump", place)
+    return answer.algorithm
+
+
+def missing_tool_error(program: str, place: Place) -> DependencyError:
+    """Return the error for one of the tools that is missing."""
+    hint = "install the MongoDB Database Tools there"
+    return DependencyError(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")

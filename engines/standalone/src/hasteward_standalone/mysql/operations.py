@@ -1,0 +1,153 @@
+"""The operations on a MariaDB or MySQL server."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward import Check, InvalidInput
+from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
+
+if TYPE_CHECKING:
+    from hasteward import (
+        ClusterRef,
+        CompareOptions,
+        Contents,
+        DumpOptions,
+        DumpProof,
+        DumpSink,
+        EngineContext,
+        ExportOptions,
+        Identity,
+        LoggedChange,
+        Place,
+        PlannedRecovery,
+        RecoveryOptions,
+        RecoveryWindow,
+        RestoreOptions,
+        RestoreOutcome,
+        RestoreSource,
+        RowComparison,
+        ServerKind,
+    )
+    from hasteward_sql.mysql import Server
+
+
+class Operations(DatabaseOperations):
+    """See `DatabaseOperations`."""
+
+    def _server(self, where: Place) -> Server:
+        from hasteward_standalone.mysql.login import mysql_server
+
+        return mysql_server(self.context, self.cluster, self.wanted, where)
+
+    def checks(self) -> Iterator[Check]:
+        """Check the login, the client programs and the privileges for a restore."""
+        from hasteward_sql import mysql
+
+        where = self.place()
+        server = self._server(where)
+        yield Check("database", f"{server.flavour} {server.version} answers to {server.user}")
+        yield Check("programs", f"{where} has {server.client} and {server.dumper}")
+        yield from mysql.restore_checks(self.context, server)
+
+    def identify(self) -> tuple[Identity, Place] | None:
+        """Read the server's identifiers."""
+        from hasteward_sql.mysql.collect.identity import read_identity
+
+        where = self.place()
+        return read_identity(self.context, self._server(where)), where
+
+    def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
+        """Back up the server, and report a replica that has fallen behind."""
+        from hasteward_sql import mysql
+        from hasteward_sql.mysql.dump.gaps import report_staleness
+
+        server = self._server(self.place())
+        report_staleness(self.context, server)
+        return mysql.dump(
+            self.context,
+            self.cluster,
+            server,
+            sink,
+            options.selection,
+            flag_incomplete=options.flag_incomplete,
+            announce=options.announce,
+            binlog_lock=self.wanted.binlog_lock,
+        )
+
+    def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:
+        """Restore beside the live schemas, and swap."""
+        from hasteward_sql import mysql
+
+        return mysql.restore(self.context, self.cluster, self._server(self.place()), source, options)
+
+    def kept_data(self, *, reading: bool) -> KeptDataOperations:
+        """Return the operations on kept schemas."""
+        from hasteward_sql import mysql
+        from hasteward_sql.mysql.restore.kept_usage import in_use
+
+        del reading
+        server = self._server(self.place())
+        return KeptDataOperations(
+            partial(mysql.list_kept, self.context, server),
+            partial(mysql.discard, self.context, server),
+            partial(mysql.undo_restore, self.context, self.cluster, server),
+            partial(in_use, self.context, server),
+        )
+
+    def scratch_server(self) -> ServerKind:
+        """Return the kind of server in which ``verify`` restores."""
+        from hasteward_sql.mysql.scratch import MYSQL
+
+        return MYSQL
+
+    @staticmethod
+    def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
+        """List a backup's databases and tables."""
+        from hasteward_sql.mysql.contents import contents
+
+        return contents(source, place, recursive=recursive)
+
+    @staticmethod
+    def export(context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
+        """Write the selected part of a dump."""
+        from hasteward_sql.mysql import export
+
+        del context
+        return export(source, sink, options)
+
+    @staticmethod
+    def compare_rows(
+        context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare a snapshot's rows with the server or a second snapshot."""
+        from hasteward_standalone.mysql.comparison import compare_rows
+
+        return compare_rows(context, cluster, source, options)
+
+    def recover(self, options: RecoveryOptions) -> PlannedRecovery:
+        """Plan a recovery from a dump and the binary logs."""
+        from hasteward_sql.mysql import recovery
+        from hasteward_standalone.facts import check_superuser
+
+        check_superuser(self.wanted, as_superuser=bool(options.restore and options.restore.as_superuser))
+        if options.keep and self.context.via is None:
+            raise InvalidInput(
+                "--keep-server needs a host (--via)", hint="omit it", code="option.not_offered"
+            )
+        return recovery.recover(self.context, self.cluster, self._server(self.place()), options)
+
+    def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
+        """Return the period that the binary logs cover."""
+        from hasteward_sql.mysql import recovery
+
+        return recovery.window(self.context, self.cluster, self._server(self.place()), options)
+
+    def changes(self, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
+        """List possible accidents in the binary logs."""
+        from hasteward_sql.mysql import recovery
+
+        return recovery.changes(self.context, self._server(self.place()), since, rows)

@@ -1,0 +1,1 @@
+"""PostgreSQL. Most of the work is in `hasteward_sql.postgresql`."""

@@ -1,0 +1,30 @@
+"""Logs in to the PostgreSQL server that the options name."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward import ClusterRef, EngineContext, Place
+from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.collect.server import Server, connect
+from hasteward_standalone.collect.connection.credentials import read_credentials
+from hasteward_standalone.collect.connection.tls import with_system_cas
+from hasteward_standalone.collect.connection.variables import apply_environment
+from hasteward_standalone.facts import StandaloneSettings
+
+
+def postgresql_server(
+    context: EngineContext, cluster: ClusterRef, wanted: StandaloneSettings, where: Place
+) -> Server:
+    """Log in to the PostgreSQL server that the options and variables such as PGHOST name."""
+    wanted, variables = apply_environment(context, wanted, where)
+    wanted, secret = read_credentials(context, cluster, wanted, where)
+    secret = variables.pop("PGPASSWORD", "") or secret
+    login = Login(where, wanted.user, password=secret, address=wanted.address)
+    home = variables.pop("PGDATABASE", login.home)
+    login = replace(
+        login, home=wanted.auth_database or home, variables=tuple(map("=".join, variables.items()))
+    )
+    return with_system_cas(
+        context, where, login.address, lambda address: connect(context, replace(login, address=address))
+    )

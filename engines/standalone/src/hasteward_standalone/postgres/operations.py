@@ -1,0 +1,173 @@
+"""The operations on a PostgreSQL server, or on the primary of several."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward import Check, CheckStatus, InvalidInput, Refused, check_programs
+from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
+
+if TYPE_CHECKING:
+    from hasteward import (
+        ClusterRef,
+        CompareOptions,
+        Contents,
+        DumpOptions,
+        DumpProof,
+        DumpSink,
+        EngineContext,
+        ExportOptions,
+        Identity,
+        LoggedChange,
+        Place,
+        PlannedRecovery,
+        RecoveryOptions,
+        RecoveryWindow,
+        RestoreOptions,
+        RestoreOutcome,
+        RestoreSource,
+        RowComparison,
+        ServerKind,
+    )
+    from hasteward_sql.postgresql.collect.server import Server
+
+
+class Operations(DatabaseOperations):
+    """See `DatabaseOperations`."""
+
+    def _server(self) -> Server:
+        from hasteward_standalone.postgres.primary import find_server
+
+        return find_server(self.context, self.cluster, self.wanted)
+
+    def checks(self) -> Iterator[Check]:
+        """Check the login, pg_dump, psql and the privileges for a restore."""
+        from hasteward_sql.postgresql.collect.admission import usual_role_hosts
+        from hasteward_sql.postgresql.collect.doctor_checks import restore_checks
+        from hasteward_sql.postgresql.restore.scripts.replay import supports_restrict
+
+        server = self._server()
+        login = server.login
+        yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
+        yield check_programs(self.context, login.place, posixpath.join(login.programs, "pg_dump"))
+        if not supports_restrict(server.client.number):
+            text = f"psql {server.client.text} has no \\restrict, so a restore here needs --as-superuser"
+            yield Check("restore", text, CheckStatus.WARNING, f"install a current psql in {login.place}")
+        yield from restore_checks(self.context, login, usual_role_hosts(login))
+
+    def identify(self) -> tuple[Identity, Place] | None:
+        """Read the system identifier."""
+        from hasteward_sql.postgresql.collect.identity import read_identity
+
+        login = self._server().login
+        return read_identity(self.context, login), login.place
+
+    def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
+        """Back up the server. With ``--primary-only``, a standby is refused."""
+        from hasteward_standalone.postgres.dump import dump, refuse_standby
+
+        server = self._server()
+        if self.wanted.primary_only:
+            refuse_standby(self.context, server)
+        return dump(self.context, self.cluster, server, sink, options)
+
+    def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:
+        """Restore beside the live databases, and swap."""
+        from hasteward_standalone.postgres.primary import find_server
+        from hasteward_standalone.postgres.restore import restore
+
+        databases = self.context.databases or tuple(source.manifest.catalog.get("databases", ()))
+        server = find_server(replace(self.context, databases=databases), self.cluster, self.wanted)
+        return restore(self.context, self.cluster, server, source, options)
+
+    def kept_data(self, *, reading: bool) -> KeptDataOperations:
+        """Return the operations on kept databases. A standby is accepted only for `reading`."""
+        from hasteward_sql.postgresql.restore.kept_data import discard, in_use, list_kept
+        from hasteward_sql.postgresql.restore.undo import undo_restore
+        from hasteward_standalone.postgres.restore import destination_of, writable_destination
+
+        if reading:
+            target = destination_of(self.cluster, self._server())
+        else:
+            target = writable_destination(self.context, self.cluster, self._server())
+        return KeptDataOperations(
+            partial(list_kept, self.context, target),
+            partial(discard, self.context, target),
+            partial(undo_restore, self.context, target, notes_for=lambda _names: []),
+            partial(in_use, self.context, target),
+        )
+
+    def scratch_server(self) -> ServerKind:
+        """Return the kind of server in which ``verify`` restores."""
+        from hasteward_sql.postgresql.scratch import POSTGRESQL
+
+        return POSTGRESQL
+
+    @staticmethod
+    def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
+        """List a backup's databases and tables."""
+        from hasteward_sql.postgresql.contents import contents
+
+        return contents(source, place, recursive=recursive)
+
+    @staticmethod
+    def export(context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
+        """Write the selected part of a dump."""
+        from hasteward_sql.postgresql.export import export
+
+        del context
+        return export(source, sink, options)
+
+    @staticmethod
+    def compare_rows(
+        context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare a snapshot's rows with the server or a second snapshot."""
+        from hasteward_standalone.postgres.comparison import compare_rows
+
+        return compare_rows(context, cluster, source, options)
+
+    def recover(self, options: RecoveryOptions) -> PlannedRecovery:
+        """Plan a recovery from pgBackRest's archive."""
+        from hasteward_sql.postgresql.recovery import pgbackrest
+        from hasteward_standalone.postgres.restore import writable_destination
+
+        if options.target.before:
+            raise _only_to_a_time()
+        self._require_host()
+        destination = partial(writable_destination, self.context)
+        return pgbackrest.recover(self.context, self.cluster, self._server(), options, destination)
+
+    def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
+        """Return the period that pgBackRest's archive covers."""
+        from hasteward_sql.postgresql.recovery import pgbackrest
+
+        del options
+        self._require_host()
+        return pgbackrest.window(self.context, self._server())
+
+    def changes(self, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
+        """Refuse: the WAL is not searched for changes."""
+        del since, rows
+        raise _only_to_a_time()
+
+    def _require_host(self) -> None:
+        if self.context.via is None:
+            raise Refused(
+                "PostgreSQL in a pod has point-in-time recovery only under CloudNativePG",
+                hint="hasteward get backups",
+                code="recovery.off",
+            )
+
+
+def _only_to_a_time() -> InvalidInput:
+    return InvalidInput(
+        "`get changes` and --before are for MariaDB and MySQL; PostgreSQL is recovered to a time",
+        hint="hasteward restore --at '10 minutes ago' --dry-run",
+        code="engine.unsupported",
+    )
