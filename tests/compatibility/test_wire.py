@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import get_args
+from typing import Any, get_args
 
 import pytest
 from office import PASSWORD, Office
@@ -27,6 +27,7 @@ from hasteward.domain.events import Event
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+from hasteward_commands.backup.request import BackupRequest
 from hasteward_commands.prune.request import PruneRequest
 from hasteward_commands.prune.retention_sources import ByHand
 from hasteward_commands.restore.request import RestoreRequest
@@ -49,6 +50,10 @@ FIRST_RELEASED = RECORDS["a798272d"] | RECORDS["985aa077"] | RELEASED
 #: Each is here with the reason why the commands of that release work nevertheless.
 ADDED = {
     "BackupGap.last_without_paths": "only in results",
+    "BackupRequest.accepted": "sent as a ContinuedBackup",
+    "BackupRequest.baseline": "sent as a ContinuedBackup",
+    "BackupRequest.configuration": "sent as a ContinuedBackup",
+    "BackupRequest.may_shrink": "sent as a ContinuedBackup",
     "ByHand.after_loss_given": "only with --keep-after-loss",
     "ClusterRequest.own_paths": "only with --via, which never goes to a Job",
     "ClusterRequest.selection": "for_an_older_job removes it",
@@ -183,6 +188,26 @@ def test_an_old_job_gets_a_restore_without_the_selection_of_its_cluster(selectio
     name, fields = json.loads(encoded(sent.cluster))
     assert fields.keys() <= RELEASED[name].keys()
     assert for_an_older_job(run, sent) is None
+
+
+@pytest.mark.parametrize(
+    ("given", "release"),
+    [
+        ({}, "4866807c"),
+        ({"baseline": "b", "accepted": ("g",)}, "985aa077"),
+        ({"may_shrink": ("q",)}, "a798272d"),
+    ],
+)
+def test_a_backup_reaches_the_first_job_that_knew_its_fields(given: dict[str, Any], release: str) -> None:
+    near = RepositoryRequest("/on/a/claim", PasswordText("canary"), name="kubernetes:near", claim="near")
+    request = BackupRequest(ClusterRequest(ClusterRef("cnpg", "db", "pg")), near, **given)
+    follower = Follower(Execution("backup", World(), Confirmation()), (near,))
+
+    line = encoded(request, follower._for_the_job)
+
+    name, fields = json.loads(line)
+    assert given.keys() <= fields.keys() <= RECORDS[release][name].keys()
+    assert isinstance(decoded(line, request=True), BackupRequest)
 
 
 def test_an_old_job_gets_a_force_from_the_environment() -> None:

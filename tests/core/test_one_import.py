@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import importlib
 import pkgutil
 import re
 from pathlib import Path
@@ -15,11 +16,11 @@ SOURCE = Path(hasteward.__file__).with_suffix(".pyi").read_text(encoding="utf-8"
 
 
 def test_a_type_checker_and_a_program_find_the_same_under_each_name() -> None:
-    pairs = {name: home for home, name in re.findall(r"from \.(\S+) import \w+ as (\w+)", SOURCE)}
+    pairs = {name: home for home, name in re.findall(r"from (\S+) import \w+ as (\w+)", SOURCE)}
 
-    assert set(pairs) == set(hasteward._public_names)
+    assert set(pairs) == set(hasteward._facade.names())
     for name, home in pairs.items():
-        module = __import__(f"hasteward.{home}", fromlist=[name])
+        module = importlib.import_module(home, "hasteward")
         assert getattr(hasteward, name) is getattr(module, name)
 
 

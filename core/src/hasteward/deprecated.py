@@ -123,7 +123,7 @@ def _in_other_tree(module: str, trees: Mapping[str, str]) -> list[str]:
 
 
 def released_name(kind: type) -> str:
-    """Return ``module:name`` of a class, with all its moves since release 4866807c undone."""
+    """Return ``module:name`` of a class, with all its moves since release 0.2.0 undone."""
     previous_trees = {new_root: old_root for old_root, new_root in TREES.items()}
     (module,) = _in_other_tree(kind.__module__, previous_trees) or [kind.__module__]
     name = kind.__qualname__
@@ -260,7 +260,7 @@ RENAMED = {
     "hasteward.kit.steps.Deeds": "hasteward.kit.repair.steps.StepHandlers",
     "hasteward.ports.context.Order": "hasteward.HealRequest",
 }
-#: Modules that were merged into others. Moves before release 4866807c are here too, so that `released_name`
+#: Modules that were merged into others. Moves before release 0.2.0 are here too, so that `released_name`
 #: does not undo them.
 MERGED = {
     "adapters.host.command_line": "adapters.host.processes",
@@ -341,7 +341,7 @@ MERGED = {
     "operator.*": "builtin.operator.*",
     "repair.*": "pipelines.repair.*",
 }
-#: Modules that have moved since release 4866807c.
+#: Modules that have moved since release 0.2.0.
 MOVED = {
     "adapters.kubernetes.answers": "adapters.kubernetes.api_errors",
     "adapters.restic.hold": "adapters.restic.read_lock",
@@ -570,7 +570,7 @@ MOVED = {
     "testing.toy.kept": "testing.toy.kept_data",
     "testing.toy.parts": "testing.toy.tables",
 }
-#: Names that their module has lost since release 4866807c.
+#: Names that their module has lost since release 0.2.0.
 MOVED_NAMES = {
     "adapters.kubernetes.api_errors": {
         "Request": "ApiRequest",
@@ -627,6 +627,7 @@ MOVED_NAMES = {
     },
     "builtin.backup.hooks": {"Surrounded": "BackupWithHooks", "surrounded": "with_hooks"},
     "builtin.backup.manifest_cache": {"LastManifest": "builtin.backup.request.LastManifest"},
+    "builtin.backup.request": {"ContinuedBackup": "builtin.operator.claims.messages.ContinuedBackup"},
     "builtin.check.damage": {"damaged": "find_damaged_backups"},
     "builtin.check.records": {"CheckMemory": "CheckRecords"},
     "builtin.check.restic": {"closed_by": "damage_preventing_open"},

@@ -30,6 +30,7 @@ def test_a_file_is_private_or_like_another_and_an_interrupt_changes_nothing(tmp_
 
 def test_core_has_no_second_writer() -> None:
     core, marks = Path(hasteward.__file__).parent, ("mkstemp", "O_TMPFILE", '.part"')
-    writers = [path for path in core.rglob("*.py") if any(mark in path.read_text() for mark in marks)]
+    sources = [*core.rglob("*.py"), *core.parents[2].glob("plugins/*/src/**/*.py")]
+    writers = [path for path in sources if any(mark in path.read_text() for mark in marks)]
 
     assert writers == [core / "adapters" / "files.py"]

@@ -16,7 +16,6 @@ from fault_sweep.toy import BODY, BOXES, OLD, PROGRAM, Server, SweepClock, Sweep
 from fault_sweep.wire import Accident, WireKubernetes
 from hasteward.app.front import World
 from hasteward.cli.main import main
-from hasteward.cli.signals import Stopped
 from hasteward.domain.errors import (
     DependencyError,
     HastewardError,
@@ -26,6 +25,7 @@ from hasteward.domain.errors import (
     RunFailed,
     WrongPassword,
 )
+from hasteward.ports.interruption import Stopped
 from hasteward.ports.kubernetes import (
     LEASES,
     ApiConflict,

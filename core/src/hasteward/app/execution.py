@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import zone_tag
-from hasteward.app import output_file
+from hasteward.app import output_file, traits
 from hasteward.app.observing.loader import observers_of
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line, ProgressLine, WarningLine
@@ -43,7 +43,9 @@ from hasteward.pipelines.common.observers import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.host import Host
+from hasteward.ports.interruption import signal_name
 from hasteward.ports.kubernetes import Kubernetes
+from hasteward.ports.optional import provides
 from hasteward.ports.request import (
     Access,
     ClusterRequest,
@@ -103,7 +105,7 @@ def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
 
 def _run_parts(data: Any) -> Iterable[RunPart] | None:
     """Return the parts of a result that succeed or fail separately, such as jobs; None if it has none."""
-    return getattr(data, "run_parts", None)
+    return data.run_parts if provides(data, traits.WithParts) else None
 
 
 class Execution:
@@ -180,7 +182,8 @@ class Execution:
         A request that sets `on_this_machine` always runs here, and delegates the parts that need the
         repository.
         """
-        repositories = () if getattr(request, "on_this_machine", False) else _repositories_of(request)
+        stays_here = provides(request, traits.WithLocation) and request.on_this_machine
+        repositories = () if stays_here else _repositories_of(request)
         if any(map(is_out_of_reach, repositories)):
             # Take the first worker that a plugin offers, unless these repositories already have one.
             # If none is offered, `require` raises if the plugin for PVCs is not available.
@@ -243,12 +246,12 @@ class Execution:
             text = "the repository does not answer, restic is retrying"
             self.warn("repository.retrying", f"{text} (for up to {request.stall_seconds:g} s): {reason}")
 
-        if listen := getattr(repository, "on_retry", None):
-            listen(retrying)
-        if listen := getattr(repository, "on_lock_wait", None):
-            listen(lambda text: self.recorder.emit(StepDone("lock", text)))
-        if listen := getattr(repository, "on_missing", None):
-            listen(lambda: self._recovery_hint(request))
+        if provides(repository, traits.RetryingRepository):
+            repository.on_retry(retrying)
+        if provides(repository, traits.WaitingRepository):
+            repository.on_lock_wait(lambda text: self.recorder.emit(StepDone("lock", text)))
+        if provides(repository, traits.RecoverableRepository):
+            repository.on_missing(lambda: self._recovery_hint(request))
         repository.prefetch("open")
         self._repositories.append(repository)
         self._opened.append(request)
@@ -401,30 +404,10 @@ class Execution:
         """Forget a warning whose cause has ended, so that it is emitted again if the cause returns."""
         self._warned.discard((code, text))
 
-    def start(
-        self,
-        act: Callable[[], tuple[Any, ExitCode]],
-        *,
-        prepare: Callable[[], None] = lambda: None,
-        may_idle: bool = False,
-        observed: bool = False,
-    ) -> Finished:
-        """Execute a run from start to end. Every front end starts its runs here.
-
-        `prepare` determines the target of the run, the observers may veto it, and `act` does the work. The
-        outcome then goes to the observers and into the report.
-
-        With `may_idle`, observers hear of the run only if `act` finds something to do and calls `begin`
-        itself. `observed` notifies them even if the command usually does not, as for ``diff --rows``.
-        """
-
-        def in_order() -> tuple[Any, ExitCode]:
-            prepare()
-            if not may_idle and (observed or self._is_observed() or self._extra_observers):
-                self.begin()
-            return act()
-
-        return self.carry_out(in_order)
+    def begin_if_observed(self, *, always: bool = False) -> None:
+        """Call `begin` if the run has observers. With `always`, even if its command usually has none."""
+        if always or self._is_observed() or self._extra_observers:
+            self.begin()
 
     def _is_observed(self) -> bool:
         """Return whether observers (hooks, notifications) hear of this command's runs.
@@ -474,24 +457,25 @@ class Execution:
         if self._observers is not None and not is_about_observer:
             self._observers.event(self.recorder.clean(dumps(line)))
 
-    def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
-        """Execute `act`, close the repositories and report the outcome. Front ends call `start` instead.
+    def finish(self, data: Any, status: ExitCode) -> Finished:
+        """End the run with its result. A front end calls `begin_if_observed`, `perform`, and then this."""
+        return self._end(status, data, None)
 
-        Any exception becomes the error of the returned outcome.
-        """
-        data: Any = None
-        error: HastewardError | None = None
-        try:
-            data, status = act()
-        except KeyboardInterrupt as interrupt:
-            error = Interrupted(f"stopped by {getattr(interrupt, 'signal_name', 'SIGINT')}")
-        except Exception as failure:  # noqa: BLE001  the edge: everything ends as one error and a status
+    def fail(self, failure: Exception | KeyboardInterrupt) -> Finished:
+        """End the run with what it has raised. A front end calls this in place of `finish`."""
+        if isinstance(failure, KeyboardInterrupt):
+            error: HastewardError = Interrupted(f"stopped by {signal_name(failure)}")
+            # The interrupted frames may hold generators with open streams, which end when they are dropped.
+            failure.__traceback__ = None
+        else:
             error = as_hasteward_error(failure)
-        self.release()
         if isinstance(error, WrongPassword) and self.password_source:
             error.hint = f"the password was taken from {self.password_source}; give this repository's own"
-        if error is not None:
-            status = error.exit_code
+        return self._end(error.exit_code, None, error)
+
+    def _end(self, status: ExitCode, data: Any, error: HastewardError | None) -> Finished:
+        """Close the repositories, and report the outcome."""
+        self.release()
         finished = Finished(
             status, data, error, report=lambda: self._report(finished), answer=lambda: self.envelope(finished)
         )
@@ -606,3 +590,27 @@ class Execution:
                 file.write(memoryview(text.encode()))
         except HastewardError as error:
             self.warn("report.failed", f"there is no run report: {error.message}")
+
+    # -- older forms ---------------------------------------------------------------------------------------
+
+    def start(
+        self,
+        act: Callable[[], tuple[Any, ExitCode]],
+        *,
+        prepare: Callable[[], None] = lambda: None,
+        may_idle: bool = False,
+        observed: bool = False,
+    ) -> Finished:
+        """Call `prepare`, `begin_if_observed` unless `may_idle`, `act`, and then `finish` or `fail`."""
+        try:
+            prepare()
+            if not may_idle:
+                self.begin_if_observed(always=observed)
+            data, status = act()
+        except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
+            return self.fail(failure)
+        return self.finish(data, status)
+
+    def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
+        """Like `start`, but observers hear of the run only if `act` calls `begin`."""
+        return self.start(act, may_idle=True)

@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Protocol
 
+from hasteward.app import traits
 from hasteward.app.execution import Execution, Finished
 from hasteward.app.recorder import Recorder
 from hasteward.app.world import World
 from hasteward.domain.errors import ExitCode
 from hasteward.plugins import Observer
 from hasteward.ports.context import Reporter
-from hasteward.ports.request import ClusterRequest, Confirmation
+from hasteward.ports.optional import provides
+from hasteward.ports.request import Confirmation
 
 __all__ = ["Finished", "Request", "run"]
 
@@ -41,12 +43,12 @@ class _ForwardingRecorder(Recorder):
 
     def hide(self, secret: str) -> None:
         super().hide(secret)
-        if pass_on := getattr(self._reporter, "hide", None):
-            pass_on(secret)
+        if provides(self._reporter, traits.HidingReporter):
+            self._reporter.hide(secret)
 
     def detail(self, text: str) -> None:
-        if pass_on := getattr(self._reporter, "detail", None):
-            pass_on(text)
+        if provides(self._reporter, traits.VerboseReporter):
+            self._reporter.detail(text)
 
 
 def run(
@@ -66,14 +68,8 @@ def run(
     Installed plugins observe the run and can veto it, as do `observers`. `part_of` and `asked_by` are passed
     to them in `RunInfo`; `run_id` is by default a new one.
     """
-    cluster = getattr(request, "cluster", None)
     extra_observers = tuple(observers)
-    about = getattr(request, "about", ("", "", ""))
-    options = getattr(request, "engine_options", {})
-    if isinstance(cluster, ClusterRequest):
-        options = cluster.options
-        ref = cluster.cluster
-        about = ref.engine, ref.namespace, ref.name
+    about = traits.subject_of(request)
     execution = Execution(
         request.command,
         world or World(),
@@ -85,10 +81,14 @@ def run(
     )
     execution.part_of = part_of
     execution.asked_by = asked_by
-    execution.engine_options = options
-
-    def act() -> tuple[Any, ExitCode]:
+    if cluster := traits.cluster_of(request):
+        execution.engine_options = cluster.options
+    elif provides(request, traits.WithEngineOptions):
+        execution.engine_options = request.engine_options
+    try:
+        execution.begin_if_observed(always=provides(request, traits.WithObservers) and request.is_observed)
         data = request.perform(execution)
-        return data, getattr(data, "status", ExitCode.OK)
-
-    return execution.start(act, observed=getattr(request, "is_observed", False))
+        status = data.status if provides(data, traits.WithStatus) else ExitCode.OK
+    except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
+        return execution.fail(failure)
+    return execution.finish(data, status)

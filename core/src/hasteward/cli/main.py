@@ -31,7 +31,8 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
             return ExitCode.OK
     # collecting garbage during imports and parsing takes time and finds nothing
     gc.disable()
-    from hasteward.cli.signals import Stopped, handling_signals
+    from hasteward.cli.signals import handling_signals
+    from hasteward.ports.interruption import signal_name
 
     with handling_signals():
         try:
@@ -39,8 +40,7 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
         except SystemExit as error:
             return _exit_status(error)
         except KeyboardInterrupt as error:
-            name = error.signal_name if isinstance(error, Stopped) else "SIGINT"
-            return _report_error(Interrupted(f"stopped by {name}"), arguments)
+            return _report_error(Interrupted(f"stopped by {signal_name(error)}"), arguments)
         except Exception as error:  # noqa: BLE001  the outermost frame: every error becomes a status
             return _report_error(error, arguments)
         finally:
@@ -139,7 +139,10 @@ def _broken_plugins_note(plugins: Plugins) -> str:
 
 def _require_linux(asked: Invocation | Contributed) -> None:
     """Raise DependencyError on other systems than Linux, except for `version` and a plugin's ``--help``."""
-    harmless = getattr(asked, "command", "") == "version" or "--help" in asked.arguments
+    from hasteward.cli.parsing.parser import Invocation
+
+    is_version = isinstance(asked, Invocation) and asked.command == "version"
+    harmless = is_version or "--help" in asked.arguments
     if not (harmless or sys.platform.startswith("linux")):
         from hasteward.cli.docker_hint import refusal
 

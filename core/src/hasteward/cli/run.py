@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from hasteward.adapters.system import SystemClock
+from hasteward.app import traits
 from hasteward.app.execution import Finished
 from hasteward.app.output.report import as_hasteward_error, envelope
 from hasteward.app.output.results import Envelope
@@ -41,6 +42,7 @@ from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.events import StepDone
 from hasteward.plugins import DISABLE_VARIABLE, built_in, switched_off
 from hasteward.plugins.registry import absent_groups
+from hasteward.ports.optional import provides
 
 if TYPE_CHECKING:
     from hasteward.cli.parsing.parser import Invocation
@@ -54,40 +56,43 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     settings = typed_settings(asked, environ)
     session = Session(asked.command, settings, arguments=asked.arguments, world=world)
     command = TypedCommand(asked, session, environ)
-    answers: list[Answer] = []
-
-    @_explaining(command)
-    def prepare() -> None:
-        """Complete and check the settings before the command runs."""
-        if switched_off():
-            session.execution.plugins.require_known()
-        if report := settings.text("report"):
-            session.execution.report_to(report)
-        for flag in asked.ignored:
-            session.execution.warn("option.unused", f"{flag} has no effect on {asked.command}")
-        _complete_settings(command)
-        _require_metrics(asked, session)
-        require_all(asked.verb, session)
-
-    @_explaining(command)
-    def act() -> tuple[Any, ExitCode]:
-        """Run the command. Its answer is also kept in `answers`, to be printed after the run has ended."""
-        answers.append(_execute(command))
-        return answers[0].data, answers[0].exit_code
-
     # The heartbeat runs in real time, which the clock of a given `world` need not follow.
     if world is None and _shows_waits(asked, settings):
         session.journal.start_heartbeat()
-    finished = session.execution.start(
-        act, prepare=prepare, may_idle=asked.verb.may_idle, observed=asked.verb.observed
-    )
+    try:
+        with _explaining(command):
+            _prepare(command)
+        # A command that may find nothing to do announces its run itself.
+        if not asked.verb.may_idle:
+            session.execution.begin_if_observed(always=asked.verb.observed)
+        with _explaining(command):
+            answer = _execute(command)
+    except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
+        finished = session.execution.fail(failure)
+    else:
+        finished = session.execution.finish(answer.data, answer.exit_code)
     status = write_summary(finished.answer(), session.console)
     if finished.error is None:
-        return _print_answer(session, finished, answers[0], asked.verb) or status
+        return _print_answer(session, finished, answer, asked.verb) or status
     _print_failure(
         session, finished, finished.error, again_with=partial(repeat_command, asked.command_words(), settings)
     )
     return status
+
+
+def _prepare(command: TypedCommand) -> None:
+    """Complete and check the settings before the command runs."""
+    asked = command.asked
+    session = command.session
+    if switched_off():
+        session.execution.plugins.require_known()
+    if report := session.settings.text("report"):
+        session.execution.report_to(report)
+    for flag in asked.ignored:
+        session.execution.warn("option.unused", f"{flag} has no effect on {asked.command}")
+    _complete_settings(command)
+    _require_metrics(asked, session)
+    require_all(asked.verb, session)
 
 
 def _shows_waits(asked: Invocation, settings: Settings) -> bool:
@@ -187,7 +192,8 @@ def _execute(command: TypedCommand) -> Answer:
     is_done = answer.exit_code == ExitCode.OK and not session.execution.dry_run
     if session.journal.quiet and is_done and work.is_all_well(answer.data):
         return replace(answer, human=lambda _data, _paint: ())
-    if getattr(answer.data, "matches_nothing", False) and session.console.mode is OutputMode.HUMAN:
+    is_empty = provides(answer.data, traits.WithMatches) and answer.data.matches_nothing
+    if is_empty and session.console.mode is OutputMode.HUMAN:
         from hasteward.cli.diagnostics.similar_backups import with_similar_backups
 
         return with_similar_backups(command, answer)

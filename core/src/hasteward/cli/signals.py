@@ -8,20 +8,10 @@ import threading
 from collections.abc import Iterator
 from types import FrameType
 
+from hasteward.ports.interruption import Stopped
+
 #: Windows has no SIGHUP
 _HANDLED = [getattr(signal, name) for name in ("SIGTERM", "SIGINT", "SIGHUP") if hasattr(signal, name)]
-
-
-class Stopped(KeyboardInterrupt):
-    """Raised in the main thread by the first signal.
-
-    Not an Exception, so that code which turns errors into findings does not catch it. `Execution.carry_out`
-    or `main` converts it to `Interrupted`, which users and scripts see.
-    """
-
-    def __init__(self, number: int) -> None:
-        super().__init__(signal.Signals(number).name)
-        self.signal_name = signal.Signals(number).name
 
 
 def _stop(number: int, _frame: FrameType | None) -> None:

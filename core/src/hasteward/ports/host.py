@@ -59,6 +59,14 @@ class Host(Protocol):
         """
 
 
+class HostWithLockFiles(Protocol):
+    """A `Host` whose locks are files. Optional."""
+
+    @property
+    def locks(self) -> object:
+        """The folder of these files."""
+
+
 class NoHost:
     """The default: the run has no host, and every method raises."""
 

@@ -19,6 +19,7 @@ from hasteward.config.resolve import Origin
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.domain.option import Value
+from hasteward.ports.interruption import signal_name
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiForbidden, ApiNotFound
 from hasteward.ports.request import Access, Confirmation
 from hasteward.scheduling.http import Listener, metrics
@@ -85,7 +86,7 @@ class ServeRequest:
         try:
             operator.run()
         except KeyboardInterrupt as interrupt:
-            signal = getattr(interrupt, "signal_name", "SIGINT")
+            signal = signal_name(interrupt)
             run.recorder.emit(StepDone("stop", f"stopped by {signal}"))
         finally:
             operator.close()

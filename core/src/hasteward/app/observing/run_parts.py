@@ -7,10 +7,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from hasteward.app import traits
 from hasteward.app.observing.notifications import notice_part, reason_part, titled
 from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, BackupGap
+from hasteward.ports.optional import provides
 from hasteward.scheduling.attention import DAMAGED, FULL, GAP, SPACE, Reason, attention_reasons
 from hasteward.scheduling.evidence import Damaged, Fact, FailedRun, Gaps, NearlyFull
 
@@ -72,7 +74,9 @@ def damage_key(location: str) -> str:
 
 def gaps_of(answer: Envelope) -> tuple[BackupGap, ...]:
     """Return the gaps that a `backup` has stored or an `accept` has accepted; none for other commands."""
-    return tuple(getattr(answer.data, "gaps", ())) if answer.command in {"backup", "accept"} else ()
+    if answer.command in {"backup", "accept"} and provides(answer.data, traits.WithGaps):
+        return tuple(answer.data.gaps)
+    return ()
 
 
 def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
@@ -148,7 +152,8 @@ def _lists_all_gaps(answer: Envelope) -> bool:
 
     Only such a backup proves that an earlier gap has closed.
     """
-    is_saved = answer.command == "backup" and getattr(answer.data, "type", "") == "backup"
+    snapshot_type = answer.data.type if provides(answer.data, traits.WithSnapshot) else ""
+    is_saved = answer.command == "backup" and snapshot_type == "backup"
     return is_saved and all(
         gap.accepted or gap.code not in {NOT_COMPARED, MORE_GAPS} for gap in gaps_of(answer)
     )

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
+from hasteward.app import traits
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line
 from hasteward.app.output.results import SCHEMA_VERSION, Envelope, ErrorData, Report, WarningData
@@ -22,6 +23,7 @@ from hasteward.domain.errors import (
     Unproven,
     WrongPassword,
 )
+from hasteward.ports.optional import provides
 
 #: the first class that matches determines the category
 _CATEGORIES: tuple[tuple[type[HastewardError], str], ...] = (
@@ -76,7 +78,9 @@ def error_data(error: HastewardError) -> ErrorData:
 
 def errors_of(error: HastewardError | None, data: Any) -> tuple[ErrorData, ...]:
     """Return the error that has ended a run, or else the errors of the failed parts of its result."""
-    return (error_data(error),) if error else tuple(getattr(data, "errors_within", ()))
+    if error:
+        return (error_data(error),)
+    return tuple(data.errors_within) if provides(data, traits.WithErrors) else ()
 
 
 def envelope(

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.restic.location import command_for
+from hasteward.app import traits
 from hasteward.domain.backups.space import Space, expected_growth, shortage
 from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
-    from hasteward.adapters.restic.disk import Disk
     from hasteward.app.execution import Execution
     from hasteward.ports.repository import Repository
     from hasteward.ports.request import RepositoryRequest
@@ -29,7 +29,7 @@ class Measuring:
     def perform(self, run: Execution) -> tuple[Space, int] | None:
         """Return the space and the expected growth; None if the storage does not report its space."""
         repository = run.repository(self.repository)
-        disk: Disk | None = getattr(repository, "disk", None)
+        disk = traits.local_disk(repository)
         space = disk.space() if disk else None
         return (space, expected_growth(repository.snapshots(), run.clock.now())) if space else None
 
@@ -40,7 +40,7 @@ def after_writing(run: Execution, request: RepositoryRequest, repository: Reposi
     `added` is the number of bytes that the run has written. If there is room for many times as much, the
     forecast is skipped, because it has to list the snapshots. Never fails the run.
     """
-    disk: Disk | None = getattr(repository, "disk", None)
+    disk = traits.local_disk(repository)
     if disk is None:
         return
     disk.keep_reserve()

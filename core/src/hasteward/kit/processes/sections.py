@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from typing import Protocol
 
 from hasteward.domain.errors import Unproven
 from hasteward.domain.events import StepDone
@@ -12,6 +13,7 @@ from hasteward.domain.snapshots.manifest import MAX_PARTS, Section
 from hasteward.kit.processes.streaming import Download, is_scratch, start_download
 from hasteward.ports.context import DumpSink, EngineContext
 from hasteward.ports.host import Place
+from hasteward.ports.optional import provides
 from hasteward.streams.appendix import AppendixSplitter
 from hasteward.streams.parts import PartsDigest
 from hasteward.streams.proof import Algorithm, Tail, TailDigest
@@ -23,6 +25,20 @@ _Write = Callable[[bytes | memoryview], None]
 _MAX_BUFFERED = 8 * 1024 * 1024
 
 
+class _SectionSink(Protocol):
+    """A sink that reads a dump section by section."""
+
+    def begin(self, kind: str, name: str) -> None:
+        """Announce the section whose bytes follow."""
+
+
+class _RestartableSink(Protocol):
+    """A sink that can drop what it has received."""
+
+    def restart(self, without: Sequence[str], changing: Sequence[str]) -> None:
+        """See `SectionWriter.restart`."""
+
+
 class _BufferedSink:
     """A sink that can hold writes back, so that they can still be dropped.
 
@@ -32,7 +48,7 @@ class _BufferedSink:
 
     def __init__(self, sink: DumpSink) -> None:
         self._sink = sink
-        self._begin: Callable[[str, str], None] | None = getattr(sink, "begin", None)
+        self._begin = sink.begin if provides(sink, _SectionSink) else None
         self._pending_calls: list[Callable[[], None]] = []
         self._buffered_bytes = 0
         self._is_buffering = False
@@ -90,7 +106,7 @@ class _BufferedSink:
 
         The new dump lacks the databases in `without`, and may lack rows of those in `changing`.
         """
-        if not hasattr(self._sink, "restart"):
+        if not provides(self._sink, _RestartableSink):
             return False
         self.drop()
         self._sink.restart(without, changing)

@@ -19,7 +19,7 @@ from typing import Required, TypedDict
 
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed, Unproven
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Host, HostRef, Place
+from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place
 from hasteward.ports.kubernetes import (
     ApiNotFound,
     Channel,
@@ -28,6 +28,7 @@ from hasteward.ports.kubernetes import (
     Output,
     StreamBroken,
 )
+from hasteward.ports.optional import provides
 from hasteward.streams.proof import (
     NONCE_BYTES,
     TRAILER_LENGTH,
@@ -98,7 +99,7 @@ def stream_mark(place: Place, host: Host | None = None, via: HostRef | None = No
     * If runs for several clusters share the host's lock, as backups do: also this run's target, `via.reader`.
     """
     if isinstance(place, HostRef):
-        folder = str(getattr(host, "locks", ""))
+        folder = str(host.locks) if provides(host, HostWithLockFiles) else ""
         parts = (platform.node(), str(os.getuid()), folder, *place.prefix)
     else:
         parts = (place.namespace, place.name)

@@ -42,7 +42,9 @@ from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
 from hasteward.pipelines.snapshots.ownership import read_identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
+from hasteward.ports.optional import provides
 from hasteward.ports.repository import Repository
+from hasteward.ports.tree import TreeRepository
 
 #: how often a dump begins again because its member has left the cluster
 _MAX_RESTARTS = 2
@@ -199,7 +201,7 @@ def save_dump(
     def produce(sink: SnapshotSink) -> DumpProof:
         """Call the engine's dump hook, which writes to `sink` and reports its gaps to the comparison."""
         sink.configuration = options.configuration
-        can_save_trees = layout.tree_format and hasattr(repository, "save_tree")
+        can_save_trees = layout.tree_format and provides(repository, TreeRepository)
         trees = SnapshotTreeSink(sink, layout.tree_format) if can_save_trees else None
         dump_options = DumpOptions(
             member,

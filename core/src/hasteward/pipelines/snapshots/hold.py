@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import cache
-from typing import cast
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.ports.optional import provides
 from hasteward.ports.repository import HoldingRepository, Repository
 
 
@@ -18,9 +18,9 @@ def hold_if_supported(repository: Repository, snapshot_id: str) -> AbstractConte
     It yields a function that tells whether the snapshot is held, which is always False for a repository
     without `HoldingRepository.hold`.
     """
-    if not hasattr(repository, "hold"):
+    if not provides(repository, HoldingRepository):
         return nullcontext(lambda: False)
-    return cast("HoldingRepository", repository).hold(snapshot_id)
+    return repository.hold(snapshot_id)
 
 
 @contextmanager

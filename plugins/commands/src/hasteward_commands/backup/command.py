@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from hasteward.app.run import Request
     from hasteward.cli.inputs import Inputs
     from hasteward.config.resolve import Settings
-    from hasteward.ports.request import ClusterRequest
+    from hasteward.ports.request import ClusterRequest, RepositoryRequest
     from hasteward_commands.backup.request import BackupRequest, NativeBackupRequest
 
 METHOD = Setting(
@@ -106,7 +106,9 @@ def require_dump(settings: Settings) -> None:
         )
 
 
-def _add_hooks(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> Request:
+def _add_hooks(
+    request: BackupRequest | NativeBackupRequest, inputs: Inputs, repository: RepositoryRequest | None = None
+) -> Request:
     """Wrap the request in its hook programs and ping, or return it unchanged if there are none."""
     # The hook timeout has a default, so it does not show that anything is configured.
     optional = [setting for setting in AROUND_BACKUP if setting.default is None]
@@ -114,23 +116,19 @@ def _add_hooks(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> 
         return request
     from hasteward_commands.backup.hooks import with_hooks
 
-    return with_hooks(request, inputs, request.cluster, getattr(request, "repository", None))
+    return with_hooks(request, inputs, request.cluster, repository)
 
 
 def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None) -> BackupRequest:
-    """Build the request for a backup into a repository.
-
-    A PVC's Job may run an older release that does not know `ContinuedBackup`. So that class is used only if
-    one of its fields has a value.
-    """
+    """Build the request for a backup into a repository."""
     from hasteward.domain.snapshots.gaps import split_ids
     from hasteward_commands.backup.configuration import configuration
-    from hasteward_commands.backup.request import BackupRequest, ContinuedBackup
+    from hasteward_commands.backup.request import BackupRequest
 
     settings = inputs.settings
     schedule = _schedule(settings)
     repository = inputs.repository()
-    request = ContinuedBackup(
+    return BackupRequest(
         cluster=cluster,
         repository=repository,
         instance=instance,
@@ -142,17 +140,6 @@ def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None)
         accepted=tuple(sorted(split_ids(settings.items("accepted")))),
         configuration=configuration(settings, cluster, repository),
         may_shrink=tuple(settings.items("may_shrink")),
-    )
-    if request.baseline or request.accepted or request.configuration or request.may_shrink:
-        return request
-    return BackupRequest(
-        cluster=cluster,
-        repository=repository,
-        instance=instance,
-        selection=request.selection,
-        schedule=schedule,
-        schedule_name=request.schedule_name,
-        usual_size=request.usual_size,
     )
 
 
@@ -177,7 +164,8 @@ def _work(inputs: Inputs) -> Work:
     if is_dump:
         request = _dump_request(inputs, cluster, instance)
         text = partial(text, members=inputs.has_triage(cluster), verbose=is_verbose(inputs.settings))
-        return Work(_add_hooks(request, inputs), text, verbosity=Verbosity.BRIEF, is_all_well=has_no_open_gap)
+        with_hooks = _add_hooks(request, inputs, request.repository)
+        return Work(with_hooks, text, verbosity=Verbosity.BRIEF, is_all_well=has_no_open_gap)
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",

@@ -165,7 +165,9 @@ class BackupRequest:
     """Back up `selection` of the cluster, or all of member `instance` as a snapshot of type ``diverged``.
 
     `schedule` is the cron expression by which the job `schedule_name` repeats the backup; it is only
-    recorded. `usual_size` is the size of the earlier backups, if it is known.
+    recorded. `usual_size` is the size of the earlier backups, if it is known. `baseline` is that of the last
+    backup's result, `accepted` are the ids of accepted gaps, `configuration` is saved with the backup, and
+    the parts that match `may_shrink` raise no alert.
     """
 
     command: ClassVar[str] = "backup"
@@ -176,13 +178,13 @@ class BackupRequest:
     schedule: str = ""
     schedule_name: str = ""
     usual_size: int | None = None
+    baseline: str = ""
+    accepted: tuple[str, ...] = ()
+    configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
+    may_shrink: tuple[str, ...] = ()
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
-        return self._take_backup(run)
-
-    def _take_backup(self, run: Execution, **extra_options: Any) -> BackupData:
-        """Check privileges, take the backup and convert its result. `extra_options` go to `BackupOptions`."""
         engine = run.engine(self.cluster, Capability.DUMP)
         cluster = self.cluster.cluster
         repository = run.repository(self.repository)
@@ -199,7 +201,10 @@ class BackupRequest:
             schedule_name=self.schedule_name,
             usual_size=self.usual_size,
             cache=LastManifest(self.repository.location, str(cluster), snapshot_type, self.schedule_name),
-            **extra_options,
+            baseline=self.baseline,
+            accepted=self.accepted,
+            configuration=self.configuration,
+            may_shrink=self.may_shrink,
         )
         context = run.context(self.cluster)
         if not run.dry_run:
@@ -232,30 +237,6 @@ class BackupRequest:
             baseline=result.baseline,
             native=None,
             plan=run.recorder.plan,
-        )
-
-
-@dataclass(frozen=True, slots=True)
-class ContinuedBackup(BackupRequest):
-    """A backup request with the fields that were added after release 4866807c.
-
-    These are the `baseline` of the last backup, the ids of `accepted` gaps, the `configuration` to save, and
-    the parts that `may_shrink`. The class is separate because a PVC's Job of that release knows none of them.
-    """
-
-    baseline: str = ""
-    accepted: tuple[str, ...] = ()
-    configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
-    may_shrink: tuple[str, ...] = ()
-
-    def perform(self, run: Execution) -> BackupData:
-        """Take the backup with the additional options, which also records the accepted gaps."""
-        return self._take_backup(
-            run,
-            baseline=self.baseline,
-            accepted=self.accepted,
-            configuration=self.configuration,
-            may_shrink=self.may_shrink,
         )
 
 

@@ -168,7 +168,7 @@ class DoctorRequest:
             version = run.world.server_version(self.access)
         except Exception as error:  # noqa: BLE001  whatever a broken kubeconfig or library raises is a finding
             needed = self.kubernetes or self.namespace or self.access != Access()
-            if getattr(error, "code", "") == "kubeconfig.missing" and not needed:
+            if isinstance(error, HastewardError) and error.code == "kubeconfig.missing" and not needed:
                 yield CheckData("kubernetes", "skipped", "none is configured; only --via can be used", "")
                 return
             yield _problem("kubernetes", error)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.restic.location import command_for
+from hasteward.app import traits
 from hasteward.app.output.document import Result
 from hasteward.app.output.event_lines import plan_data
 from hasteward.app.output.results import PlanData
@@ -14,6 +15,7 @@ from hasteward.app.storage.protection import store_protections
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.text import without_passwords
+from hasteward.ports.optional import provides
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.init.creation_record import KUBERNETES_PREFIX, CreationRecord
 
@@ -155,9 +157,8 @@ class InitRequest:
             # It is unknown whether a repository was deleted. That matters only if none exists now.
             if not self._can_accept_existing(repository):
                 raise
-        # `way_back` returns how to recover a deleted repository, or "" if there is none to recover
-        recovery_hint = getattr(repository, "way_back", None)
-        if recovery_hint is None or not recovery_hint():
+        was_deleted = provides(repository, traits.RecoverableRepository) and repository.way_back()
+        if not was_deleted:
             return
         try:
             repository.open()

@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.restic.disk import Disk
+from hasteward.app import traits
 from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.output.document import Result
@@ -166,7 +167,7 @@ class PruneRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         info = repository.open()
-        disk: Disk | None = getattr(repository, "disk", None)
+        disk = traits.local_disk(repository)
         snapshots = repository.snapshots()
         was_tight = bool(disk and disk.is_tight())
         try:

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
+from hasteward.app import traits
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.output.document import Result, stamp
 from hasteward.domain.backups.space import expected_growth, shortage
@@ -17,9 +18,6 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, Snapsho
 from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.census import Span, encode_census
 from hasteward_commands.stats.rules import daily_sizes, growth
-
-if TYPE_CHECKING:
-    from hasteward.adapters.restic.disk import Disk
 
 #: each restic process uses a CPU core
 _MAX_RESTIC_PROCESSES = 4
@@ -138,7 +136,7 @@ class StatsRequest:
             tag_filters.append((f"namespace={namespace}", f"cluster={name}", f"engine={engine}"))
         with ThreadPoolExecutor(_MAX_RESTIC_PROCESSES) as pool:
             repository_size, *cluster_sizes = pool.map(lambda tags: stored_size(launcher, tags), tag_filters)
-        disk: Disk | None = getattr(repository, "disk", None)
+        disk = traits.local_disk(repository)
         space = disk.space() if disk else None
         backup_times = _backup_times(backups)
         return StatsData(

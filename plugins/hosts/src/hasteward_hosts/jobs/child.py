@@ -27,9 +27,9 @@ from hasteward.adapters.system import SystemClock, leave_no_core_dump
 from hasteward.app.output.results import Envelope
 from hasteward.app.relay import Relay, replay
 from hasteward.app.world import World
-from hasteward.cli.signals import Stopped
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.units import duration
+from hasteward.ports.interruption import Stopped
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -6,12 +6,14 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from hasteward.app import traits
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import Envelope, ErrorData
 from hasteward.app.run import Request, run
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.run import RunPart
+from hasteward.ports.optional import provides
 from hasteward.ports.request import Confirmation
 
 if TYPE_CHECKING:
@@ -63,7 +65,7 @@ class Job:
     @property
     def cluster(self) -> Any:
         """The cluster of the request, if it has one."""
-        return getattr(self.request, "cluster", None)
+        return self.request.cluster if provides(self.request, traits.WithCluster) else None
 
     def start(self, world: World, reporter: Reporter, *, asked_by: str, dry_run: bool = False) -> Envelope:
         """Run the job as an inner run of ``hasteward run``, and return its answer.

@@ -9,9 +9,11 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
+from hasteward.app import traits
 from hasteward.app.storage.contents import Listings
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.ports.optional import provides
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.attention import attention_reasons, breaks_promise
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
@@ -86,7 +88,7 @@ class Gauges:
         if not isinstance(job.cluster, ClusterRequest):
             return
         cluster = job.cluster.cluster
-        size = getattr(answer.data, "size", None)
+        size = answer.data.size if provides(answer.data, traits.WithSnapshot) else None
         if kind is TaskKind.BACKUP and job.repository_name:
             self._metrics.backup_ended(
                 cluster, job.repository_name, succeeded=succeeded, at=at, seconds=seconds, size=size

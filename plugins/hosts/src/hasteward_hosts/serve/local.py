@@ -25,8 +25,9 @@ from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, SHARED
 from hasteward.config.resolve import Origin, Settings, resolve
 from hasteward.config.setting import KnownSettings, engine_settings
-from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
+from hasteward.ports.interruption import signal_name
 from hasteward.scheduling.http import Listener, metrics
 from hasteward_commands.backup.after_hook import run_pending_hooks
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
@@ -67,9 +68,7 @@ class LocalRequest:
             try:
                 service.serve(measured=self.port is not None)
             except KeyboardInterrupt as interrupt:
-                run.recorder.emit(
-                    StepDone("stop", f"stopped by {getattr(interrupt, 'signal_name', 'SIGINT')}")
-                )
+                run.recorder.emit(StepDone("stop", f"stopped by {signal_name(interrupt)}"))
         return ServeData()
 
 
@@ -217,12 +216,12 @@ class _Service:
         run = session.execution
         run.asked_by = SCHEDULE
         run.recorder.keep_last(100_000)  # limits the events that are kept in memory
-
-        def act() -> tuple[Any, ExitCode]:
+        try:
             data = run.perform(work(session).request)
-            return data, data.status
-
-        finished = run.start(act, may_idle=True)
+        except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
+            finished = run.fail(failure)
+        else:
+            finished = run.finish(data, data.status)
         for error in finished.answer().errors:
             run.recorder.emit(Warned(error.code, error.message))
         run.recorder.emit(StepDone("run", f"{run.run.id} exited with status {finished.status:d}"))

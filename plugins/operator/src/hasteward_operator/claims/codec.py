@@ -90,7 +90,7 @@ def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
 def _released_class(error: HastewardError) -> type:
     """Return the class as which to send an error: its own, or the nearest base that every release knows.
 
-    The receiver may be another release. Release 4866807c lacks `Held` and `Overtaken`, and any may lack a
+    The receiver may be another release. Release 0.2.0 may lack `Held` and `Overtaken`, and any may lack a
     private class. The error keeps its own code.
     """
     for cls in type(error).__mro__:

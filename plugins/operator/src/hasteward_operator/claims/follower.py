@@ -7,8 +7,9 @@ import hashlib
 import threading
 from dataclasses import replace
 from itertools import chain
-from typing import Any
+from typing import Any, Protocol
 
+from hasteward.app import traits
 from hasteward.app.execution import Execution
 from hasteward.app.output_file import Writer
 from hasteward.app.relay import replay
@@ -18,7 +19,10 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.ports.context import RestoreOptions
+from hasteward.ports.interruption import signal_name
+from hasteward.ports.optional import provides
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+from hasteward_commands.backup.request import BackupRequest
 from hasteward_commands.backups.request import BackupsRequest
 from hasteward_commands.prune.request import PruneRequest
 from hasteward_commands.prune.retention_sources import ByHand
@@ -32,13 +36,22 @@ from hasteward_operator.claims.messages import (
     PlanQuestion,
     Reply,
     Stop,
+    as_released,
 )
 
 #: the token that the Job of an older image gives every prune, whatever it removes; it refuses other tokens
 ANY_PRUNE = Plan("prune the repository", ()).token
 
-#: An image of 985aa077 or before ignores these options, and would then work on another server.
+#: An image of 0.2.0 or before ignores these options, and would then work on another server.
 _MEMBER_OPTIONS = ("selector", "primary_only")
+
+
+class _WithOptions(Protocol):
+    """A request that may restore."""
+
+    @property
+    def options(self) -> object:
+        """Its `RestoreOptions`, if it does."""
 
 
 def for_an_older_job(run: Execution, request: Any) -> Any:
@@ -47,16 +60,16 @@ def for_an_older_job(run: Execution, request: Any) -> Any:
     The Job runs the operator's image, which may be older than this program and rejects unknown fields. The
     fields are a prune's `by_hand`, a restore's `force_is_inherited` and a cluster's `selection`.
     """
-    if getattr(request, "by_hand", None):
+    if isinstance(request, PruneRequest) and request.by_hand:
         return with_one_policy(run, request, request.by_hand)
-    options = getattr(request, "options", None)
+    options = request.options if provides(request, _WithOptions) else None
     if isinstance(options, RestoreOptions) and options.force_is_inherited:
         # In earlier releases, force enables only what an inherited force enables in this release.
         request = replace(request, options=replace(options, force_is_inherited=False))
         return for_an_older_job(run, request) or request
-    cluster = getattr(request, "cluster", None)
+    cluster = traits.cluster_of(request)
     # ``is not``, because the codec leaves a field out only if it is the very default object.
-    if isinstance(cluster, ClusterRequest) and cluster.selection is not WHOLE:
+    if cluster and cluster.selection is not WHOLE:
         # The databases to restore are named elsewhere in the request, so the same data comes back.
         return replace(request, cluster=replace(cluster, selection=WHOLE))
     return None
@@ -182,7 +195,7 @@ class Follower:
         if done.digest:
             raise interrupt  # the worker has finished its output file, but the rest of the data was dropped
         if isinstance(done.error, Interrupted):
-            name = getattr(interrupt, "signal_name", "SIGINT")
+            name = signal_name(interrupt)
             # the worker stops itself with SIGTERM; name the signal that the user has sent instead
             done.error.message = done.error.message.replace("SIGTERM", name)
         return done
@@ -204,6 +217,8 @@ class Follower:
             case ClusterRequest() if any(part.options.get(name) for name in _MEMBER_OPTIONS):
                 # An old image would ignore these options, and use another server. This field makes it refuse.
                 return replace(part, selects_member=True)
+            case BackupRequest() if type(part) is BackupRequest:
+                return as_released(part)
             case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
                 raise DependencyError(
                     "this token is from an older image of the operator, and would confirm any prune",
@@ -240,7 +255,7 @@ class _Output:
         """
         self._run = run
         self._stack = stack
-        named: tuple[str, bool] = getattr(request, "output_file", ("", False))
+        named = request.output_file if provides(request, traits.WithOutputFile) else ("", False)
         self._name, self._force = named
         self._file: Writer | None = None
         self._digest = hashlib.sha256()

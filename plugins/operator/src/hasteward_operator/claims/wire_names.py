@@ -1,7 +1,7 @@
 """The fixed names under which core's types cross to and from the Job that mounts a PVC.
 
 The other side may be another release, so a name never changes. The names look like import paths because
-releases up to 985aa077 import them. When a class moves, change only the right side of its row.
+releases up to 0.2.0 import them. When a class moves, change only the right side of its row.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _TYPES = {
     "builtin.accept.request:RecordAcceptance": "hasteward_commands.accept.request:RecordAcceptance",
     "builtin.backup.request:BackupData": "hasteward_commands.backup.request:BackupData",
     "builtin.backup.request:BackupRequest": "hasteward_commands.backup.request:BackupRequest",
-    "builtin.backup.request:ContinuedBackup": "hasteward_commands.backup.request:ContinuedBackup",
+    "builtin.backup.request:ContinuedBackup": "hasteward_operator.claims.messages:ContinuedBackup",
     "builtin.backup.request:NativeData": "hasteward_commands.backup.request:NativeData",
     "builtin.backups.request:BackupsData": "hasteward_commands.backups.request:BackupsData",
     "builtin.backups.request:BackupsRequest": "hasteward_commands.backups.request:BackupsRequest",
