@@ -6,7 +6,8 @@ Engines and plugins are written with what is here, and tested with `hasteward.te
 from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
 ```
 
-Engines and plugins import from nowhere else in core.
+Engines and plugins import from nowhere else in core. The first five sections have the 50 names that an
+engine needs; the others are for optional hooks and for other plugins.
 """
 
 from hasteward import deprecated

@@ -2,50 +2,90 @@
 # The API reference has its order and its headings.
 # isort: skip_file
 
-# Hooks
-from .hookspecs import hookimpl as hookimpl
-from .hookspecs import PluginSpec as PluginSpec
-from .hookspecs import ObserverSpec as ObserverSpec
-from .hookspecs import EngineSpec as EngineSpec
-
-# Describing an engine
-from .domain.capability import EngineInfo as EngineInfo
-from .domain.capability import Capability as Capability
-from .domain.capability import Supported as Supported
-from .domain.capability import Unsupported as Unsupported
-from .domain.capability import Right as Right
-from .domain.capability import DumpLayout as DumpLayout
-from .domain.capability import Feature as Feature
-
-# Options
+# A simple engine
+from .simple.engine import SimpleEngine as SimpleEngine
+from .simple.definition import EngineDefinition as EngineDefinition
 from .domain.option import OptionSpec as OptionSpec
 from .domain.option import Kind as Kind
-from .domain.option import Value as Value
 
-# What every hook works with
+# Every engine
+from .hookspecs import EngineSpec as EngineSpec
+from .hookspecs import hookimpl as hookimpl
+from .domain.capability import EngineInfo as EngineInfo
+from .domain.capability import Capability as Capability
+from .domain.capability import Unsupported as Unsupported
+from .domain.capability import Right as Right
 from .ports.context import EngineContext as EngineContext
 from .domain.cluster import ClusterRef as ClusterRef
 from .domain.plan import Plan as Plan
 from .domain.plan import Step as Step
 from .domain.plan import Reversal as Reversal
+from .domain.errors import HastewardError as HastewardError
+from .domain.errors import InvalidInput as InvalidInput
+from .domain.errors import Refused as Refused
+from .domain.errors import RunFailed as RunFailed
+
+# Reaching the database
+from .ports.host import Place as Place
+from .ports.kubernetes import PodRef as PodRef
+from .ports.kubernetes import PODS as PODS
+from .ports.kubernetes import Json as Json
+from .kit.processes.streaming import capture as capture
+from .kit.processes.streaming import upload as upload
+from .streams.proof import Algorithm as Algorithm
+
+# Dump and restore
+from .ports.context import DumpOptions as DumpOptions
+from .ports.context import DumpSink as DumpSink
+from .kit.processes.sections import SectionWriter as SectionWriter
+from .ports.context import DumpProof as DumpProof
+from .ports.context import RestoreOptions as RestoreOptions
+from .ports.context import RestoreSource as RestoreSource
+from .ports.context import RestoreOutcome as RestoreOutcome
+
+# Triage and heal
+from .domain.reading import Reading as Reading
+from .domain.reading import Known as Known
+from .domain.reading import Absent as Absent
+from .domain.reading import Unread as Unread
+from .domain.report import TriageReport as TriageReport
+from .domain.report import Authority as Authority
+from .domain.report import Assessment as Assessment
+from .domain.report import Health as Health
+from .domain.report import Remediation as Remediation
+from .domain.repair import Target as Target
+from .domain.repair import RepairPlan as RepairPlan
+from .domain.repair import Treatment as Treatment
+from .domain.repair import Act as Act
+from .ports.context import HealRequest as HealRequest
+from .kit.repair.steps import walk as walk
+from .kit.repair.steps import StepHandler as StepHandler
+from .domain.repair import Record as Record
+
+# Hooks of other plugins
+from .hookspecs import PluginSpec as PluginSpec
+from .hookspecs import ObserverSpec as ObserverSpec
+
+# Features and options of an engine
+from .domain.capability import Supported as Supported
+from .domain.capability import DumpLayout as DumpLayout
+from .domain.capability import Feature as Feature
+from .domain.option import Value as Value
+
+# More on plans
 from .kit.notes import noted as noted
 from .domain.plan import outdated as outdated
 
 # The Kubernetes API
 from .ports.kubernetes import Resource as Resource
-from .ports.kubernetes import PODS as PODS
 from .ports.kubernetes import SECRETS as SECRETS
 from .ports.kubernetes import PERSISTENT_VOLUME_CLAIMS as PERSISTENT_VOLUME_CLAIMS
-from .ports.kubernetes import Json as Json
 from .ports.kubernetes import ApiNotFound as ApiNotFound
 from .ports.kubernetes import ApiForbidden as ApiForbidden
 from .ports.kubernetes import ApiConflict as ApiConflict
 
 # Running programs next to the database
-from .ports.host import Place as Place
-from .ports.kubernetes import PodRef as PodRef
 from .ports.host import HostRef as HostRef
-from .kit.processes.streaming import capture as capture
 from .kit.processes.streaming import Captured as Captured
 from .kit.processes.streaming import capture_each as capture_each
 from .kit.processes.streaming import Question as Question
@@ -55,58 +95,40 @@ from .kit.reading import short as short
 from .kit.processes.streaming import download as download
 from .kit.processes.streaming import start_download as start_download
 from .kit.processes.streaming import Download as Download
-from .kit.processes.streaming import upload as upload
 from .streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
 from .streams.proof import StreamProof as StreamProof
-from .streams.proof import Algorithm as Algorithm
 from .kit.processes.coprocess import coprocess as coprocess
 from .kit.processes.coprocess import Coprocess as Coprocess
 from .kit.processes.orphans import end_orphans as end_orphans
 
 # Facts that may be unknown
-from .domain.reading import Reading as Reading
-from .domain.reading import Known as Known
-from .domain.reading import Absent as Absent
-from .domain.reading import Unread as Unread
 from .domain.reading import Forbidden as Forbidden
 from .kit.reading import attempt as attempt
 from .domain.reading import why_not as why_not
 
-# Triage
-from .domain.report import TriageReport as TriageReport
-from .domain.report import Authority as Authority
-from .domain.report import Assessment as Assessment
-from .domain.report import Health as Health
-from .domain.report import Remediation as Remediation
+# More on triage
 from .domain.report import Branch as Branch
 from .domain.report import Diagnosis as Diagnosis
 from .domain.report import Severity as Severity
 from .domain.report import ForcedRelief as ForcedRelief
 from .ports.context import Depth as Depth
 
-# Backup
-from .ports.context import DumpOptions as DumpOptions
+# More on backups
 from .domain.snapshots.selection import Selection as Selection
-from .ports.context import DumpSink as DumpSink
-from .kit.processes.sections import SectionWriter as SectionWriter
 from .kit.processes.sections import require_end as require_end
 from .streams.proof import TAIL_BYTES as TAIL_BYTES
-from .ports.context import DumpProof as DumpProof
 from .domain.snapshots.manifest import Section as Section
 from .domain.snapshots.manifest import Manifest as Manifest
 from .domain.snapshots.identity import Identity as Identity
 from .ports.context import TreeSink as TreeSink
 from .ports.context import NativeOutcome as NativeOutcome
 
-# Restore and export
-from .ports.context import RestoreOptions as RestoreOptions
-from .ports.context import RestoreSource as RestoreSource
+# More on restore and export
 from .ports.context import SectionBytes as SectionBytes
 from .ports.tree import TreeSource as TreeSource
 from .domain.restore.skipped_objects import MAY_SKIP as MAY_SKIP
 from .domain.restore.skipped_objects import OBJECT_FAILED as OBJECT_FAILED
 from .domain.restore.skipped_objects import SkippedObject as SkippedObject
-from .ports.context import RestoreOutcome as RestoreOutcome
 from .kit.processes.workers import Workers as Workers
 from .kit.processes.workers import Piece as Piece
 from .kit.processes.workers import Feed as Feed
@@ -129,23 +151,15 @@ from .domain.restore.kept_data import KeptData as KeptData
 from .domain.restore.kept_data import KeptKind as KeptKind
 from .domain.restore.kept_data import require_listed as require_listed
 
-# Repair
+# More on repair
 from .domain.repair import RepairRequest as RepairRequest
-from .domain.repair import Target as Target
-from .domain.repair import RepairPlan as RepairPlan
-from .domain.repair import Treatment as Treatment
-from .domain.repair import Act as Act
 from .domain.repair import CAPTURE as CAPTURE
 from .domain.repair import HOLD as HOLD
 from .domain.repair import RELEASE as RELEASE
 from .domain.repair import MANIFEST as MANIFEST
-from .ports.context import HealRequest as HealRequest
 from .ports.context import Direction as Direction
 from .ports.context import Captures as Captures
-from .kit.repair.steps import walk as walk
-from .kit.repair.steps import StepHandler as StepHandler
 from .kit.repair.steps import Memo as Memo
-from .domain.repair import Record as Record
 from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
@@ -246,14 +260,10 @@ from .scheduling.evidence import Obstacle as Obstacle
 from .scheduling.evidence import Scheduled as Scheduled
 from .scheduling.evidence import Uncovered as Uncovered
 
-# Errors
-from .domain.errors import HastewardError as HastewardError
+# More errors
 from .domain.errors import ExitCode as ExitCode
-from .domain.errors import InvalidInput as InvalidInput
 from .domain.errors import DependencyError as DependencyError
 from .domain.errors import PermissionDenied as PermissionDenied
-from .domain.errors import Refused as Refused
-from .domain.errors import RunFailed as RunFailed
 from .domain.errors import Unproven as Unproven
 from .domain.errors import SourceLost as SourceLost
 from .domain.errors import Untried as Untried

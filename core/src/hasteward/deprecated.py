@@ -786,7 +786,7 @@ MOVED_NAMES = {
     "cli.render.write_errors": {"written": "converting_write_errors"},
     "cli.run": {"failed": "report_early_error"},
     "cli.shared": {"OBSERVING": "cli.legacy.OBSERVING"},
-    "cli.signals": {"handled": "handling_signals"},
+    "cli.signals": {"Stopped": "ports.interruption.Stopped", "handled": "handling_signals"},
     "cli.suggestions": {"completed": "complete_command", "repeated": "repeat_command"},
     "cli.termination_message": {"AGAIN": "RETRY_STATUS", "summarized": "write_summary"},
     "cli.watch": {"watched": "watch_request"},

@@ -7,12 +7,11 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 import sweeps
-from scratch_pods import ScratchPods
 
 from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, PodRef
-from hasteward.testing import HEALTHY, FakeKubernetes, Result, World
+from hasteward.testing import HEALTHY, FakeKubernetes, Result, ScratchPods, World
 from hasteward.testing.conformance import DrillConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS

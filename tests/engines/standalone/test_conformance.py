@@ -14,13 +14,12 @@ from typing import Any
 
 import pytest
 import sweeps
-from scratch_pods import ScratchPods
 
 from hasteward.domain.check import CheckStatus
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.testing import FakeHost
+from hasteward.testing import FakeHost, ScratchPods
 from hasteward.testing.conformance import (
     HEALTHY,
     ChecksConformance,

@@ -207,6 +207,9 @@ class Execution:
         engine = self.plugins.engine(request.cluster.engine)
         for capability in capabilities:
             engine.require(capability)
+        for option in engine.options:
+            if option.secret and (value := request.options.get(option.name)):
+                self.recorder.hide(str(value))
         if request.via is not None and not engine.info.via:
             raise InvalidInput(
                 f"engine {engine.info.name} works through Kubernetes only, so --via has no meaning for it",

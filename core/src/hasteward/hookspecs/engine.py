@@ -88,6 +88,10 @@ class EngineSpec(PluginSpec):
         restore removes what is left over. In the plan's `gives_up`, what differs from one run to the next (a
         size, the name of the kept data) follows an opening parenthesis; ``--confirm`` is bound to the rest.
 
+        An engine that cannot replace the data atomically MUST say so in the plan, and SHOULD call
+        ``context.save_live_data()`` first. If `options` name a database that the engine cannot restore by
+        itself, it MUST raise InvalidInput. Core does that for a hook that takes no `options`.
+
         Others act after a kill, and while the plan waits for its confirmation. So look again before anything
         is dropped, and drop only what has a name of ours. What has a user's name is the user's, also if a
         killed restore made it: it is replaced only by a plan that gives it up, and then kept. Every restore

@@ -20,7 +20,7 @@ from hasteward.hookspecs import (
     PluginSpec,
 )
 from hasteward.plugins.entry_points import EntryPoint
-from hasteward.plugins.manager import call_hook, implements_hook, new_manager
+from hasteward.plugins.manager import call_hook, implements_hook, new_manager, takes_argument
 
 #: the hooks that an engine may lack
 OptionalHook = (
@@ -96,9 +96,8 @@ class Engine:
         self.commands: tuple[CommandSpec, ...] = ()
         self.info = replace(info, capabilities={**implied, **info.capabilities})
         self.options = options
-        self.hooks = cast(
-            "EngineSpec", _EngineHooks(plugin, manager or new_manager(info.name, plugin, EngineSpec))
-        )
+        self._manager = manager or new_manager(info.name, plugin, EngineSpec)
+        self.hooks = cast("EngineSpec", _EngineHooks(plugin, self._manager))
         self._plugin = plugin
         self._implemented = implemented
 
@@ -127,6 +126,18 @@ class Engine:
                     hint="omit it",
                     code="option.not_offered",
                 )
+
+    def sees_options(self, hook: Capability) -> bool:
+        """Return whether the engine's `hook` takes the argument ``options``, which a hook may leave out."""
+        # A method that is not marked as a hook is called directly, with every argument.
+        return not implements_hook(self._manager, hook) or takes_argument(self._manager, hook, "options")
+
+    def require_options(self, hook: Capability, flag: str) -> None:
+        """Raise InvalidInput for `flag` if `hook` takes no ``options``, and so would ignore it."""
+        if not self.sees_options(hook):
+            raise InvalidInput(
+                f"engine {self.info.name} does not offer {flag}", hint="omit it", code="option.not_offered"
+            )
 
     @property
     def module(self) -> str:

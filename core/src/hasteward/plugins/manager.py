@@ -95,6 +95,15 @@ def _has_keyword_only_parameters(function: Callable[..., object]) -> bool:
     return any(parameter.kind in {parameter.KEYWORD_ONLY, parameter.VAR_KEYWORD} for parameter in parameters)
 
 
+def takes_argument(manager: pluggy.PluginManager, hook: str, argument: str) -> bool:
+    """Return whether the plugin's implementation of `hook` is given `argument`."""
+    function = getattr(manager.hook, hook).get_hookimpls()[-1].function
+    parameters = inspect.signature(function).parameters.values()
+    return any(
+        parameter.name == argument or parameter.kind is parameter.VAR_KEYWORD for parameter in parameters
+    )
+
+
 def implements_hook(manager: pluggy.PluginManager, hook: str) -> bool:
     """Return whether the manager's plugin implements `hook`."""
     caller = getattr(manager.hook, hook, None)

@@ -9,6 +9,7 @@ from enum import IntEnum
 from typing import Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
@@ -107,6 +108,10 @@ def _no_lease() -> None:
     """Do nothing. This is the default of `check_lease`, because hooks that only read need no Lease."""
 
 
+def _no_live_copy() -> str:
+    raise InvalidInput("only the hook restore can save the live data")
+
+
 @dataclass(frozen=True, slots=True)
 class EngineContext:
     """Everything that a hook needs to do its work; every hook that works on a cluster receives one.
@@ -124,6 +129,10 @@ class EngineContext:
 
     `databases` are the databases that a backup or a restore names; the login may have no access to any other.
     `share` is the cluster's part of a server that it shares with other clusters.
+
+    `save_live_data` is for a `restore` that cannot keep the replaced data in the server. Call it after the
+    plan was approved: core then calls `dump`, stores a pre-restore copy, and prints the command that restores
+    it. The result is the id of that snapshot.
     """
 
     kubernetes: Kubernetes
@@ -142,6 +151,7 @@ class EngineContext:
     share: ServerShare = field(default_factory=ServerShare)
     memo: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
     is_unlocked: bool = False
+    save_live_data: Callable[[], str] = field(default=_no_live_copy, compare=False, repr=False)
 
 
 class DumpSink(Protocol):

@@ -67,11 +67,11 @@ class ScratchServer(Protocol):
         the key is written all the same.
         """
 
-    def inventory(self) -> Inventory:
-        """Return a new, empty inventory.
+    def inventory(self) -> Inventory | None:
+        """Return a new, empty inventory, or None if the engine cannot compare.
 
-        It MUST ignore differences that the database's own tools cause between a dump and a dump of its
-        restore.
+        An inventory MUST ignore differences that the database's own tools cause between a dump and a dump of
+        its restore. With None, `dump` is not called, and the result is "loads, but was not compared".
         """
 
 

@@ -33,6 +33,8 @@ from .kubernetes import FakeKubernetes as FakeKubernetes
 from .host import FakeHost as FakeHost
 from .streams import Program as Program
 from .streams import Result as Result
+from .real_programs import RealPrograms as RealPrograms
+from .real_programs import ScratchPods as ScratchPods
 from .repository import FakeRepository as FakeRepository
 from .clock import VirtualClock as VirtualClock
 from .reporter import RecordingReporter as RecordingReporter

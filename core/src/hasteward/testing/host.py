@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
+from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import ExecStream
 from hasteward.testing.faults import no_fault
 from hasteward.testing.streams import FakeExec, Result, StreamFault, fault_of
 
+#: in the scripts that create and remove the folder of a scratch server
+_SCRATCH_FOLDER = "hasteward-scratch."
 #: called with the host, the command without its wrapper, and all of stdin; raises FileNotFoundError if the
 #: program of the host's prefix does not exist
 HostProgram = Callable[[HostRef, Sequence[str], bytes], Result]
@@ -24,6 +29,8 @@ class FakeHost:
     `place` is the host that a `World` uses. `on_call` is called with the name of every call (``host.run``,
     ``host.lock``, ``exec.receive``) and may raise; `faults` break streams. `locked` are the hosts that are
     locked now. If the client disconnects, the process sees a normal end of file, as with docker or ssh.
+
+    With `real_scratch`, the scratch server of `on_this_machine` really runs, for `DrillConformance`.
     """
 
     program: HostProgram
@@ -32,6 +39,7 @@ class FakeHost:
     faults: list[StreamFault] = field(default_factory=list)
     locked: set[HostRef] = field(default_factory=set)
     execs: int = 0
+    real_scratch: bool = False
     _readers: list[tuple[HostRef, str]] = field(default_factory=list, init=False)
 
     @contextlib.contextmanager
@@ -39,6 +47,12 @@ class FakeHost:
         """Run the command with the fake `program`, and yield its stream with any matching fault applied."""
         self.on_call("host.run")
         assert stall_seconds > 0
+        if self.real_scratch and (host.scratch or any(_SCRATCH_FOLDER in argument for argument in argv)):
+            with HostProcesses(os.environ, Path(os.devnull)).run(
+                host, argv, stall_seconds=stall_seconds
+            ) as real:
+                yield real
+            return
         self.execs += 1
         fault = fault_of(self.faults, argv, self.execs)
         stream = FakeExec(self._run_program, host, argv, stdin=True, fault=fault, on_call=self.on_call)

@@ -230,7 +230,9 @@ def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case
         case TaskKind.COPY:
             text = f"{counted(count('copied'), 'backup')} copied from {task.repository} to {task.target}"
         case TaskKind.VERIFY:
-            text = f"{snapshot} was restored and compared: {facts.get('verdict')}"
+            verdict = facts.get("verdict")
+            compared = f"was restored and compared: {verdict}"
+            text = f"{snapshot} {'loads, but was not compared' if verdict == 'loads' else compared}"
         case TaskKind.NATIVE_VERIFY:
             text = "the data was recovered from the database's own logs, and read"
         case TaskKind.PRUNE:

@@ -13,6 +13,8 @@ from hasteward.domain.snapshots.identity import from_tag
 
 #: the `data` tag of a backup of a server that held no user data
 NO_DATA = "none"
+#: the `reason` tag of the data that a restore has replaced
+PRE_RESTORE = "pre-restore"
 #: the `proof` tag of a tree
 TREE_PROOF = "tree-1"
 #: in a selection, precedes what a backup leaves out
@@ -24,7 +26,7 @@ class SnapshotType(StrEnum):
 
     BACKUP = "backup"
     DIVERGED = "diverged"
-    #: the dump of a point-in-time recovery; never ``latest``, and kept until it `expires`
+    #: the dump of a point-in-time recovery, or a pre-restore copy; never ``latest``, and it `expires`
     RECOVERED = "recovered"
     MANIFEST = "manifest"
     VERDICT = "verdict"

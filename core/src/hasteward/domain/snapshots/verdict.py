@@ -14,12 +14,15 @@ from enum import StrEnum
 class VerdictResult(StrEnum):
     """The result of a restore test.
 
-    `SEALED` means that the data loads, but cannot be compared without the unseal keys.
+    `SEALED` means that the data loads, but cannot be compared without the unseal keys. `LOADS` means that the
+    engine cannot compare at all: the test has run, but the backup is not verified. Releases before 0.2.2 do
+    not know that value, and take it for no verdict.
     """
 
     VERIFIED = "verified"
     SEALED = "sealed"
     DIFFERS = "differs"
+    LOADS = "loads"
 
 
 @dataclass(frozen=True, slots=True)

@@ -240,12 +240,17 @@ def restores_on_lease(context: EngineContext, cluster: ClusterRef) -> Restores:
 
     This is for clusters that have no place of their own for the history that would survive a restore.
     """
+    return Restores.read(lease_annotation(context, cluster, _RESTORES))
+
+
+def lease_annotation(context: EngineContext, cluster: ClusterRef, key: str) -> str:
+    """Return an annotation of the cluster's Lease; "" if there is none."""
     try:
         lease = context.kubernetes.get(LEASES, cluster.namespace, lease_name(cluster))
     except (ApiNotFound, ApiForbidden):
         # A user who may not read the Lease cannot take it either, and so can only make a plan.
-        return Restores()
-    return Restores.read((lease["metadata"].get("annotations") or {}).get(_RESTORES, ""))
+        return ""
+    return str((lease["metadata"].get("annotations") or {}).get(key, ""))
 
 
 def record_on_lease(context: EngineContext, cluster: ClusterRef, restores: Restores) -> None:
@@ -253,12 +258,17 @@ def record_on_lease(context: EngineContext, cluster: ClusterRef, restores: Resto
 
     The Lease must be held.
     """
+    annotate_lease(context, cluster, _RESTORES, restores.text)
+
+
+def annotate_lease(context: EngineContext, cluster: ClusterRef, key: str, text: str) -> None:
+    """Set an annotation of the cluster's Lease, which must be held."""
     name = lease_name(cluster)
 
     def write() -> None:
         context.check_lease()
         lease = context.kubernetes.get(LEASES, cluster.namespace, name)
-        annotations = (lease["metadata"].get("annotations") or {}) | {_RESTORES: restores.text}
+        annotations = (lease["metadata"].get("annotations") or {}) | {key: text}
         metadata = lease["metadata"] | {"annotations": annotations}
         context.kubernetes.replace(LEASES, cluster.namespace, name, lease | {"metadata": metadata})
 

@@ -191,7 +191,7 @@ class SectionWriter:
         pod: Place,
         argv: Sequence[str],
         *,
-        end_marker: bytes,
+        end_marker: bytes = b"",
         memory_limit: int = 0,
         feed: str = "",
         closing: _Closing | None = None,
@@ -200,8 +200,8 @@ class SectionWriter:
     ) -> str:
         """Write the output of a command in `pod` as a section, and return what the command wrote to stderr.
 
-        The last bytes of the output must contain `end_marker`, which a complete dump of this format ends
-        with. `feed` is text for the command's standard input, for example a password.
+        If every complete dump of the format ends with an `end_marker`, give it: the last bytes must then
+        contain it. `feed` is text for the command's standard input, for example a password.
 
         `closing` is called with the last 512 bytes, and returns how many of them a restore leaves out (see
         `Section.closing`). `title` returns a name for the heading lines of an SQL dump, so that damage can be
@@ -228,7 +228,7 @@ class SectionWriter:
         name: str,
         started: Download,
         *,
-        end_marker: bytes,
+        end_marker: bytes = b"",
         closing: _Closing | None = None,
         title: _Title | None = None,
         watch: _Write | None = None,

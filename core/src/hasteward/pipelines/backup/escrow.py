@@ -13,21 +13,16 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import PhaseStarted, Warned
-from hasteward.domain.plan import Plan, Step
+from hasteward.domain.plan import Step
 from hasteward.domain.repair import Target
 from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, base_tags, save_dump, save_proven
+from hasteward.pipelines.common.approval import already_approved
 from hasteward.pipelines.snapshots.ownership import read_identifiers
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext
 from hasteward.ports.repository import Repository
-
-
-def _already_approved(plan: Plan) -> bool:
-    """Approve the plan of a dump without asking: the user has confirmed the repair, including its escrow."""
-    del plan
-    return True
 
 
 @contextmanager
@@ -104,7 +99,7 @@ class Escrow:
 
     def _dump(self, options: BackupOptions, member: str = "") -> None:
         """Save a dump without a further confirmation, and record it. `member` is "" for the whole cluster."""
-        context = replace(self.context, approve=_already_approved)
+        context = replace(self.context, approve=already_approved)
         saved = save_dump(
             self.engine, context, self.cluster, self.require(), options, identity=self._identity()
         )

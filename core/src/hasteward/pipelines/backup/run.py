@@ -129,6 +129,8 @@ def backup(
     """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
     engine.require(Capability.DUMP)
     _require_selectable(engine, context, options.selection)
+    if options.instance is not None:
+        engine.require_options(Capability.DUMP, "-i")
     context = replace(context, databases=options.selection.databases)
     identity = read_identity(engine, context, cluster)
     info = repository.open()
@@ -150,6 +152,7 @@ def _require_selectable(engine: Engine, context: EngineContext, selection: Selec
     """Raise InvalidInput if the engine cannot back up a selection, or if the selection contradicts itself."""
     if selection:
         engine.require_features({Feature.SELECTION: selection.flag}, context.options)
+        engine.require_options(Capability.DUMP, selection.flag)
     if both := [name for name in selection.databases if not selection.holds(name)]:
         raise InvalidInput(
             f"--database and --exclude-database both name {both[0]}",

@@ -101,3 +101,9 @@ def leased_on_approval(
     `also` is called with every check of the Lease. Kept for compatibility; new code uses `guarded`.
     """
     return stack.enter_context(guarded(replace(context, check_lease=also), lock=cluster))
+
+
+def already_approved(plan: Plan) -> bool:
+    """Approve the plan of a dump without asking: the user has confirmed it as a step of a larger plan."""
+    del plan
+    return True

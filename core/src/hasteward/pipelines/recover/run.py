@@ -55,8 +55,7 @@ def recover(history: ClusterHistory, request: RestoreParameters, asked: Recovery
     context = history.context
     begun = context.clock.monotonic()
     engine.require(Capability.RECOVER)
-    engine.require_features(destination.required_features(request.options), context.options)
-    destination.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
+    destination.require_offered(engine, context, request.options)
     options = _with_restore(request, asked)
     replayed = _replay(history, options, request.command)
     if replayed is None:

@@ -5,16 +5,26 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from hasteward.domain.backups.history import own_backups
-from hasteward.domain.capability import Feature
+from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.snapshots.identity import describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, newest_proven
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.snapshots.tags import PRE_RESTORE
 from hasteward.pipelines.snapshots.catalog import describe_incomplete, incomplete_databases
 from hasteward.pipelines.snapshots.dropped_data import is_proven_match
-from hasteward.ports.context import RestoreOptions
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext, RestoreOptions
+
+
+def require_offered(engine: Engine, context: EngineContext, options: RestoreOptions) -> None:
+    """Raise InvalidInput for options that the engine would ignore, or that do not go together."""
+    engine.require_features(required_features(options), context.options)
+    require_consistent(options, dropped_tables=engine.info.dropped_tables)
+    if options.databases:
+        engine.require_options(Capability.RESTORE, "--database")
 
 
 def required_features(options: RestoreOptions) -> dict[Feature, str]:
@@ -133,7 +143,9 @@ def plan_notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions)
     """Yield the notes for a restore's plan: whose data goes where, and what the backup leaves out."""
     if options.from_cluster:
         yield f"the data of {options.from_cluster}, {_describe_origin(snapshot)}, goes into {cluster}"
-    if snapshot.is_recovered:
+    if snapshot.tags.reason == PRE_RESTORE:
+        yield f"this is the data that the restore of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC has replaced"
+    elif snapshot.is_recovered:
         yield f"this data was recovered; its last commit was at {snapshot.time:%Y-%m-%d %H:%M:%S} UTC"
     if options.original_is_gone:
         yield (

@@ -28,6 +28,7 @@ from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.existing_table import existing_table_hint
+from hasteward.pipelines.restore.live_copy import LiveCopy
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
 from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
@@ -48,7 +49,7 @@ class RestoreParameters:
     `snapshot` is an id, ``latest`` or ``latest-verified``. `options.instance` selects the capture of that
     member. `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints.
     `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
-    hold.
+    hold. `plain_command` is `command` without the options of this restore.
     """
 
     snapshot: str = LATEST
@@ -57,17 +58,22 @@ class RestoreParameters:
     command: str = ""
     lineage: Lineage | None = None
     selection: Selection = WHOLE
+    plain_command: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreResult:
-    """The result of a restore, and the ids of the snapshot that was used and of its manifest."""
+    """The result of a restore, and the ids of the snapshot that was used and of its manifest.
+
+    `way_back` is the command that restores the replaced data, if that was saved in the repository.
+    """
 
     snapshot: str
     outcome: RestoreOutcome
     seconds: float
     dry_run: bool = False
     manifest: str = ""
+    way_back: str = ""
 
 
 def restore(
@@ -82,9 +88,11 @@ def restore(
     The engine's hook checks its own gates and drafts the plan. Steps 2 to 5 run when the hook asks for
     approval, before it changes anything.
     """
-    spec = engine.require(Capability.RESTORE)
-    engine.require_features(destination.required_features(request.options), context.options)
-    destination.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
+    engine.require(Capability.RESTORE)
+    destination.require_offered(engine, context, request.options)
+    if not request.options.keep_old and not engine.sees_options(Capability.RESTORE):
+        text = f"--no-keep-old has no effect on engine {engine.info.name}, which may keep the replaced data"
+        context.reporter.emit(Warned("option.unused", text))
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
     repository.open()
     context = with_shared_host(engine, context, cluster)
@@ -122,15 +130,11 @@ def restore(
         hold = snapshot_hold(repository, entry.snapshot, early=request.agreed)
         with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
             # 6. act
-            try:
-                outcome = spec.restore(
-                    context=leased, cluster=cluster, source=source, options=request.options
-                )
-            except HastewardError as error:
-                run.add_next_command(error, entry)
-                raise
+            outcome, way_back = run.act(leased, entry, source)
     seconds = round(context.clock.monotonic() - begun, 3)
-    return RestoreResult(entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id)
+    return RestoreResult(
+        entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id, way_back
+    )
 
 
 class _Shrinkage(NamedTuple):
@@ -369,6 +373,26 @@ class _RestoreRun:
         identifiers = describe(self.identity.identifiers) if self.identity else ""
         about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *skip_marker(options))
         return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
+
+    def act(
+        self, leased: EngineContext, entry: SnapshotEntry, source: StoredSections
+    ) -> tuple[RestoreOutcome, str]:
+        """Call the engine's hook. Return its outcome, and the way back if it has saved the live data."""
+        request = self.request
+        command = f"{request.command} --snapshot {entry.snapshot.short_id}"
+        plain_command = request.plain_command or request.command
+        copy = LiveCopy(self.engine, leased, self.cluster, self.repository, command, plain_command)
+        context = replace(leased, save_live_data=copy.save)
+        try:
+            outcome = self.engine.hooks.restore(
+                context=context, cluster=self.cluster, source=source, options=request.options
+            )
+        except HastewardError as error:
+            self.add_next_command(error, entry)
+            if copy.way_back:
+                error.add_hint(f"for the data as it was before this run: {copy.way_back}")
+            raise
+        return outcome, copy.way_back
 
     def add_next_command(self, error: HastewardError, entry: SnapshotEntry) -> None:
         """Complete the hint of an engine, which does not know the user's command."""

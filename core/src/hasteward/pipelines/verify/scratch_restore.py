@@ -166,6 +166,9 @@ class RestoreTestRun:
         snapshot = self.entry.snapshot
         context.reporter.emit(PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}", routine=True))
         stored = server.inventory()
+        read_back = server.inventory()
+        if stored is None or read_back is None:
+            return self._only_load(server)
         stall = context.tuning.stall_seconds
         with self.repository.read(snapshot.id, snapshot.path, stall_seconds=stall) as chunks:
             recorded_chunks = _record_sections(chunks, self.manifest.sections, stored)
@@ -179,13 +182,20 @@ class RestoreTestRun:
             deque(recorded_chunks, maxlen=0)
         context.reporter.emit(StepDone("verify", f"restored in {seconds:.1f} s", routine=True))
         context.reporter.emit(PhaseStarted("verify", "reading it back, and comparing", routine=True))
-        restored = _InventorySink(context, server.inventory(), self.manifest.size)
+        restored = _InventorySink(context, read_back, self.manifest.size)
         proof = server.dump(restored)
         # No proof means that the data has loaded, but cannot be read back without a key (it is sealed).
         verdict = VerdictResult.SEALED if proof is None else VerdictResult.VERIFIED
         problems = _differences(server, stored, restored.inventory) if restored.position else ()
         result = VerdictResult.DIFFERS if problems else verdict
         return VerifyResult(snapshot.id, result, problems, seconds)
+
+    def _only_load(self, server: ScratchServer) -> VerifyResult:
+        """Restore a dump into a `server` that cannot be compared with it."""
+        snapshot = self.entry.snapshot
+        server.restore(StoredSections(self.context, self.repository, snapshot, lambda: self.manifest))
+        # Without a duration: such a test may do much less than a restore, so it is no forecast.
+        return VerifyResult(snapshot.id, VerdictResult.LOADS)
 
 
 def _differences(server: ScratchServer, stored: Inventory, restored: Inventory) -> tuple[str, ...]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+import pytest
+
 from hasteward.domain.backups.inventory import DumpObject, differences
 from hasteward.domain.capability import Capability
 from hasteward.domain.snapshots.listing import SnapshotEntry
@@ -19,13 +21,13 @@ from hasteward.testing.reporter import Approval
 from hasteward.testing.streams import Result
 from hasteward.testing.world import World
 
-#: a backup whose content cannot be compared without a key is called sealed
-_GOOD_RESULTS = (VerdictResult.VERIFIED, VerdictResult.SEALED)
+#: the last two are for backups that cannot be compared
+_GOOD_RESULTS = (VerdictResult.VERIFIED, VerdictResult.SEALED, VerdictResult.LOADS)
 
 
 class DrillConformance(Conformance):
     """The hook `drill`, called through the operation that verifies a backup. In `world()`, the scratch server
-    must be able to run.
+    must be able to run: use `ScratchPods`, or a `FakeHost` with `real_scratch`.
     """
 
     def drilling(self) -> Engine:
@@ -152,8 +154,12 @@ def _record_exec_pods(world: World) -> list[PodRef]:
     return pods
 
 
-def _take_inventory(inventory: Inventory, world: World, entry: SnapshotEntry) -> Mapping[str, DumpObject]:
+def _take_inventory(
+    inventory: Inventory | None, world: World, entry: SnapshotEntry
+) -> Mapping[str, DumpObject]:
     """Feed a stored backup into `inventory`, and return the objects that it finds."""
+    if inventory is None:
+        pytest.skip("the engine only loads a backup, and does not compare it")
     data = memoryview(world.repository.files[entry.snapshot.id])
     for section in manifest_of(world.repository, entry).sections:
         inventory.begin(section.kind, section.name)

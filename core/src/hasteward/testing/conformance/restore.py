@@ -92,6 +92,17 @@ class RestoreConformance(Conformance):
 
         assert world.picture() == before
 
+    def test_a_database_that_is_not_in_the_backup_is_refused(self) -> None:
+        """``--database`` is never ignored: with a name that the backup lacks, nothing is restored."""
+        engine = self.addressed(Capability.DUMP, Capability.RESTORE)
+        world = self.damaged()
+        before = world.essence()
+
+        with pytest.raises(HastewardError):
+            world.restore(engine, RestoreOptions(databases=("no_such_database",)))
+
+        assert world.essence() == before
+
     def test_a_restore_that_fails_or_is_killed_leaves_the_old_or_the_new(self) -> None:
         """Every call fails once in every way, every stream is broken at several positions, and the process is
         killed before every call. The old data is live or the new; after a success, the new. The next run

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import itertools
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from typing import NoReturn
 
 import pytest
 
@@ -61,9 +64,17 @@ class TriageConformance(Conformance):
             assert self.world(state).triage(engine) == self.world(state).triage(engine), state
 
     def test_a_cluster_that_does_not_exist_is_bad_input(self) -> None:
-        """A cluster that does not exist is not reported as down."""
+        """A cluster that does not exist is not reported as down. On a host, where the user chooses the name,
+        that is a cluster whose ``--via`` cannot be started.
+        """
         engine = self.addressed(Capability.TRIAGE)
         world = self.world()
+        if world.host is not None:
+            world.host.program = _cannot_be_started
+            with suppress(HastewardError):
+                assessments = world.triage(engine).assessments
+                assert {assessment.health for assessment in assessments} <= {Health.UNDETERMINABLE}
+            return
         world.cluster = replace(world.cluster, name="there-is-no-such-cluster")
 
         with pytest.raises(InvalidInput):
@@ -102,6 +113,10 @@ class TriageConformance(Conformance):
                 ]
 
         assert problems == []
+
+
+def _cannot_be_started(*_command: object) -> NoReturn:
+    raise FileNotFoundError(errno.ENOENT, "not found", "no-such-program")
 
 
 def _unfounded_claims(attempt: Attempt, full: TriageReport) -> list[str]:

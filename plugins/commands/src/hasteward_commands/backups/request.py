@@ -22,8 +22,8 @@ class SnapshotData(Result):
     """A snapshot. It is `proven` if its manifest confirms its content. `size` is null if it was not recorded.
 
     `identity` are the identifiers of the cluster by kind, empty if they were not recorded. `verdict` is the
-    result of the last drill (``verified``, ``sealed``, ``differs``) and `verdictTime` its time, null if there
-    was none. `forecastSeconds` estimates the duration of a restore from earlier drills.
+    result of the last drill (``verified``, ``sealed``, ``loads``, ``differs``) and `verdictTime` its time,
+    null if there was none. `forecastSeconds` estimates the duration of a restore from earlier drills.
 
     `damaged` means that a check has found that it cannot be restored. `selection` is what it holds, empty if
     that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another

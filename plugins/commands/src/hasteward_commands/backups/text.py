@@ -90,7 +90,7 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
 
 def _type_cell(snapshot: SnapshotData) -> str:
     if snapshot.expires:
-        return f"{snapshot.type}, expires {snapshot.expires:%Y-%m-%d}"
+        return f"{snapshot.reason or snapshot.type}, expires {snapshot.expires:%Y-%m-%d}"
     if snapshot.type == "backup":
         return snapshot.type
     # The file name tells the member, and whether this is its dump or its captured files.
@@ -132,7 +132,7 @@ def _verified_cell(snapshot: SnapshotData, paint: Paint) -> str:
         return paint.dim("-")
     if snapshot.verdict == VerdictResult.VERIFIED:
         return paint.good(f"{snapshot.verdict_time:%Y-%m-%d}")
-    return paint.warn("sealed") if snapshot.verdict == VerdictResult.SEALED else paint.bad("differs")
+    return paint.bad("differs") if snapshot.verdict == VerdictResult.DIFFERS else paint.warn(snapshot.verdict)
 
 
 def metrics(data: BackupsData) -> Iterator[str]:

@@ -172,6 +172,9 @@ class RestoreRequest:
             command=self.cluster.command("restore", flags=self.flags),
             lineage=default_lineage(),
             selection=self.selection,
+            plain_command=self.cluster.command(
+                "restore", flags=(*self.cluster.flags, *self.repository.words)
+            ),
         )
 
     def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
@@ -195,7 +198,7 @@ class RestoreRequest:
             restored=result.outcome.restored,
             kept=result.outcome.kept,
             checks=result.outcome.checks,
-            undo=self.cluster.command("undo", run.run.id) if can_undo else "",
+            undo=self.cluster.command("undo", run.run.id) if can_undo else result.way_back,
             seconds=result.seconds,
             dry_run=result.dry_run,
             plan=run.recorder.plan,

@@ -73,6 +73,8 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
         case "verified":
             took = duration(data.restore_seconds)
             yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"
+        case "loads":
+            yield f"{about} {paint.warn('loads, but was not compared')}"
         case "sealed":
             yield f"{about} {paint.warn('loads, sealed')}: without unseal keys its content cannot be compared"
         case _:
@@ -81,8 +83,8 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
     yield from (f"Of {other}" for other in data.others)
 
 
-def _is_verified(data: VerifyData) -> bool:
-    return data.verdict == "verified"
+def _has_passed(data: VerifyData) -> bool:
+    return data.verdict in {"verified", "loads"}
 
 
 def _work(inputs: Inputs) -> Work:
@@ -110,11 +112,11 @@ def _work(inputs: Inputs) -> Work:
             )
         repository = inputs.repository() if settings.text("backups_path") else None
         native = NativeVerifyRequest(inputs.cluster(), repository, options)
-        return Work(native, _text, verbosity=Verbosity.BRIEF, is_all_well=_is_verified)
+        return Work(native, _text, verbosity=Verbosity.BRIEF, is_all_well=_has_passed)
     request = VerifyRequest(
         inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()
     )
-    return Work(request, _text, verbosity=Verbosity.BRIEF, is_all_well=_is_verified)
+    return Work(request, _text, verbosity=Verbosity.BRIEF, is_all_well=_has_passed)
 
 
 COMMAND = Command(

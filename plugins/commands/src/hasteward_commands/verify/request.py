@@ -50,15 +50,17 @@ class SeriesDrillData(Result):
         return self.error or _difference_error(self.snapshot, self.differences)
 
     def __str__(self) -> str:
-        ending = f"snapshot {self.snapshot[:8]} is {self.verdict or 'to be tried'}"
+        state = "loads" if self.verdict == VerdictResult.LOADS else f"is {self.verdict or 'to be tried'}"
+        ending = f"snapshot {self.snapshot[:8]} {state}"
         name = ", ".join(self.selection) or "the whole cluster"
         return f"another retention group ({name}): {self.failure.message if self.failure else ending}"
 
 
 @dataclass(frozen=True, slots=True)
 class VerifyData(Result):
-    """`verdict` is ``verified``, ``sealed`` or ``differs``, and null in a dry run. `differences` lists what
-    differs from the stored dump. `restoreSeconds` is the duration of the restore alone.
+    """`verdict` is ``verified``, ``sealed``, ``loads`` (not compared) or ``differs``, and null in a dry
+    run. `differences` lists what differs from the stored dump. `restoreSeconds` is the duration of the
+    restore alone.
 
     A job tests each series of the cluster. Then this is the worst result, and `others` are the rest.
     With ``--method native`` there is no `snapshot`, and `lastCommit` is the newest that was recovered.

@@ -1,0 +1,78 @@
+"""Save the live data in the repository, for an engine that cannot keep it beside the restored data.
+
+The copy has the type of a recovered snapshot, which every release knows: it can be restored by its id, is
+never ``latest``, pushes out no backup, and expires.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.events import PhaseStarted, StepDone
+from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.listing import SnapshotType, data_path
+from hasteward.domain.snapshots.selection import WHOLE
+from hasteward.domain.snapshots.tags import PRE_RESTORE
+from hasteward.pipelines.backup.run import base_tags, save_proven
+from hasteward.pipelines.backup.sink import SnapshotSink
+from hasteward.pipelines.common.approval import already_approved
+from hasteward.pipelines.snapshots.ownership import read_identifiers
+from hasteward.plugins import Engine
+from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
+from hasteward.ports.repository import Repository
+
+_LIFETIME = timedelta(days=30)
+
+
+@dataclass(slots=True)
+class LiveCopy:
+    """Implements `EngineContext.save_live_data`.
+
+    `command` is the user's command, and `plain_command` restores the cluster without this run's options.
+    """
+
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository
+    command: str
+    plain_command: str
+    #: the command that restores the copy; "" until that is saved
+    way_back: str = ""
+
+    def save(self) -> str:
+        """Dump the cluster under the restore's lock, and return the id of the proven snapshot."""
+        context = self.context
+        context.check_lease()
+        context.reporter.emit(PhaseStarted("restore", "backing up the live data"))
+        layout = self.engine.layout(context.options)
+        tags = replace(
+            base_tags(context, self.cluster, SnapshotType.RECOVERED, layout.format),
+            reason=PRE_RESTORE,
+            identity=to_tag(read_identifiers(self.engine, context, self.cluster)),
+            selection=layout.tag(WHOLE),
+            expires=(context.run.started + _LIFETIME).isoformat(),
+        )
+        path = data_path(self.cluster, layout.file)
+        try:
+            snapshot = save_proven(context, self.repository, path, tags, self._dump).snapshot
+        except HastewardError as error:
+            error.message = f"nothing was loaded, because the live data cannot be backed up: {error.message}"
+            error.add_hint(f"to restore without a copy of it: {self.command} --no-keep-old")
+            raise
+        self.way_back = f"{self.plain_command} --snapshot {snapshot[:8]}"
+        # Said now, because a run that is killed during the load prints nothing more.
+        context.reporter.emit(StepDone("restore", f"the way back: {self.way_back}"))
+        return snapshot
+
+    def _dump(self, sink: SnapshotSink) -> DumpProof:
+        context = replace(self.context, approve=already_approved, reporter=sink.comparison)
+        options = DumpOptions(flag_incomplete=sink.flag_incomplete)
+        hooks = self.engine.require(Capability.DUMP)
+        proof = hooks.dump(context=context, cluster=self.cluster, sink=sink, options=options)
+        moment = {"time": context.run.started.isoformat(), "position": ""}
+        return replace(proof, catalog=proof.catalog | {"recovered": moment})

@@ -1,0 +1,101 @@
+"""Turn the commands of an engine's author into programs, and read how they have ended."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from hasteward.domain.errors import (
+    RunFailed,
+)
+from hasteward.domain.option import Value
+from hasteward.ports.context import (
+    EngineContext,
+)
+from hasteward.simple.definition import EngineDefinition
+
+#: Without pipefail, ``dump | gzip`` would succeed with half a dump. An older dash lacks that option.
+_STRICT_SHELL = 's=sh; sh -o pipefail -c : 2>/dev/null || s=bash; exec $s -e -o pipefail -c "$@"'
+#: ``report LOG PROGRAM...`` prints the exit status and the last output of a program. Its dots keep a long,
+#: silent load from counting as stalled. The output goes through a file, and descriptor 9 with our lock is
+#: closed, because the program may start a server that outlives it.
+REPORT = r"""report() {
+  log=$1; shift
+  while sleep 1 >/dev/null 2>&1; do printf .; done 9<&- &
+  dots=$!
+  "$@" >"$log" 2>&1 9<&-
+  status=$?
+  { kill "$dots"; wait "$dots"; } 2>/dev/null
+  printf '\nhasteward-status %s\n' "$status"
+  tail -c 1000 "$log"
+}
+"""
+#: the same for a short program, without writing a file
+REPORT_BRIEFLY = r"""trap 'exit 143' TERM
+output=$("$@" 2>&1)
+printf 'hasteward-status %s\n' "$?"
+printf %s "$output" | tail -c 1000
+"""
+_STATUS = re.compile(r"hasteward-status (\d+)\n(.*)", re.DOTALL)
+#: a program cannot be executed, is not found, or was ended by a signal
+_NO_ANSWER = range(126, 160)
+
+
+class Script(NamedTuple):
+    """A command of the engine, ready to run. `feed` is its standard input, with the secrets."""
+
+    argv: tuple[str, ...]
+    feed: str
+
+
+def script_for(
+    engine: EngineDefinition, context: EngineContext, command: str, *, with_secrets: bool = True
+) -> Script:
+    """Return the program that runs `command` with the engine's variables. A further argument becomes $1."""
+    setup = ""
+    feed = ""
+    for option in engine.variables:
+        value = context.options.get(option.name, option.default)
+        if value is None:
+            continue  # a container's own variable of that name then applies
+        assignment = f"{option.name.upper()}={shlex.quote(_as_text(value))}"
+        if not option.secret:
+            setup += f"export {assignment}; "
+        elif with_secrets:
+            feed += f"{assignment}\n"
+    if feed:
+        setup += 'eval "$(cat)"; '
+    return Script(("sh", "-c", _STRICT_SHELL, "sh", setup + command, engine.name), feed)
+
+
+def _as_text(value: Value) -> str:
+    """Return a list as lines, and a boolean as "1" or ""."""
+    if isinstance(value, bool):
+        return "1" if value else ""
+    return "\n".join(value) if isinstance(value, tuple) else str(value)
+
+
+@dataclass(frozen=True, slots=True)
+class CommandEnd:
+    """The exit status of a command of the engine, and the end of its output."""
+
+    status: int
+    output: str
+
+    @classmethod
+    def read(cls, report: str) -> CommandEnd:
+        """Parse what `REPORT` has printed. Raises RunFailed if that is something else."""
+        found = _STATUS.search(report)
+        if found is None:
+            raise RunFailed(f"the engine's command did not run: {report.strip()}", code="exec.failed")
+        return cls(int(found[1]), " ".join(found[2].split()))
+
+    @property
+    def is_answer(self) -> bool:
+        """Whether the status is the program's own, and so says something about the server or the dump."""
+        return self.status not in _NO_ANSWER
+
+    def __str__(self) -> str:
+        return f"exited with {self.status}: {self.output}".removesuffix(": ")

@@ -1,0 +1,42 @@
+"""List and discard what an interrupted restore has left."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.restore.kept_data import KeptData, KeptKind, require_listed
+from hasteward.ports.context import (
+    EngineContext,
+)
+from hasteward.simple.target import SimpleTarget, TargetState
+
+
+def list_leftovers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    """Return the uploads, and the mark of an unfinished load."""
+    return tuple(_leftovers(cluster, SimpleTarget.find(context, cluster).look()))
+
+
+def _leftovers(cluster: ClusterRef, state: TargetState) -> Iterator[KeptData]:
+    load = state.last_load
+    if load.is_unfinished:
+        yield KeptData(
+            cluster.name, f"the load of snapshot {load.snapshot}", load.run, load.job, KeptKind.INCOMPLETE
+        )
+    for path in state.uploads:
+        job, _, run = path.rpartition("/upload.")[2].partition(".")
+        yield KeptData(path, "an uploaded dump", run, job, KeptKind.LEFTOVER)
+
+
+def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+    """Remove the `chosen` uploads, or the mark."""
+    target = SimpleTarget.find(context, cluster)
+    state = target.look_when_idle()
+    require_listed(chosen, tuple(_leftovers(cluster, state)))
+    for data in chosen:
+        context.check_lease()
+        if data.kind is KeptKind.INCOMPLETE:
+            target.record(replace(state.last_load, is_unfinished=False))
+        else:
+            target.remove_upload(data.name.rpartition("/")[2])

@@ -1,0 +1,143 @@
+"""Restore with the engine's `load_command`: upload, check, back up the live data, load."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import (
+    HastewardError,
+    InvalidInput,
+    Refused,
+    RunFailed,
+)
+from hasteward.domain.events import PhaseStarted, Warned
+from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.units import size
+from hasteward.kit.processes.orphans import end_orphans
+from hasteward.kit.reading import short
+from hasteward.ports.context import (
+    EngineContext,
+    RestoreOptions,
+    RestoreOutcome,
+    RestoreSource,
+)
+from hasteward.simple.commands import script_for
+from hasteward.simple.definition import EngineDefinition
+from hasteward.simple.target import LastLoad, SimpleTarget, TargetState
+
+
+def restore(
+    engine: EngineDefinition,
+    context: EngineContext,
+    cluster: ClusterRef,
+    source: RestoreSource,
+    options: RestoreOptions,
+) -> RestoreOutcome:
+    """Replace all data of the server. Nothing is loaded before the whole dump has arrived and was checked."""
+    if options.databases:
+        raise InvalidInput(
+            f"engine {engine.name} does not offer --database", hint="omit it", code="option.not_offered"
+        )
+    target = SimpleTarget.find(context, cluster)
+    state = target.look_when_idle()
+    target.require_space(state, source.manifest.size)
+    if not context.approve(_plan(engine, target, state.last_load, source, options)):
+        return RestoreOutcome(planned_only=True)
+    context.check_lease()
+    end_orphans(context, target.place)
+    try:
+        checks = _upload(engine, target, source, force=options.explicit_force)
+        copy = context.save_live_data()[:8] if options.keep_old else ""
+        _load(engine, target, state, source.snapshot_id[:8], copy)
+    except (HastewardError, KeyboardInterrupt):
+        with suppress(HastewardError):  # the next restore removes it otherwise
+            replace(target, context=short(context)).remove_upload(target.own_upload)
+        raise
+    kept = (f"the replaced data, as snapshot {copy}",) if copy else ()
+    return RestoreOutcome((f"all data of {cluster.name}",), kept, checks)
+
+
+def _plan(
+    engine: EngineDefinition,
+    target: SimpleTarget,
+    last_load: LastLoad,
+    source: RestoreSource,
+    options: RestoreOptions,
+) -> Plan:
+    manifest = source.manifest
+    steps = [
+        Step(f"upload the dump ({size(manifest.size)}) to {target.place}, and check it", Reversal.REVERSIBLE)
+    ]
+    notes = [last_load.problem] if last_load.is_unfinished else []
+    if options.keep_old:
+        steps.append(Step("back up the live data"))
+        notes.append("what is written between that backup and the load is lost")
+    steps.append(Step("run load_command", Reversal.REVERSIBLE if options.keep_old else Reversal.FORWARD_ONLY))
+    if not engine.is_atomic:
+        notes.append(
+            "the load is not atomic: clients may see partial data, and if it is interrupted,"
+            " the data stays half loaded until you restore again"
+        )
+    fate = "it is backed up first" if options.keep_old else "no copy is kept"
+    return Plan(
+        f"restore {target.cluster} from snapshot {source.snapshot_id[:8]} of {manifest.dated}",
+        tuple(steps),
+        gives_up=(f"all data of {target.cluster.name} in {target.place} ({fate})",),
+        notes=tuple(notes),
+        after=last_load.run,
+    )
+
+
+def _upload(
+    engine: EngineDefinition, target: SimpleTarget, source: RestoreSource, *, force: bool
+) -> tuple[str, ...]:
+    """Upload the dump, and return the checks that it has passed. `force` overrides `check_command`."""
+    context = target.context
+    context.reporter.emit(PhaseStarted("restore", f"uploading the dump to {target.place}"))
+    check = script_for(engine, context, engine.check_command or "true", with_secrets=False)
+    end = target.upload(source, engine.dump_file, check)
+    passed = [f"digest verified in {target.place}"]
+    if end.status and not force:
+        raise Refused(
+            f"nothing was loaded, because check_command {end}",
+            hint="choose another backup with --snapshot ID",
+            code="restore.check_failed",
+        ).forcible()
+    if end.status:
+        context.reporter.emit(Warned("restore.unchecked", f"check_command {end}"))
+    elif engine.check_command:
+        passed.append("check_command accepts the dump")
+    return tuple(passed)
+
+
+def _load(
+    engine: EngineDefinition, target: SimpleTarget, planned: TargetState, snapshot: str, copy: str
+) -> None:
+    """Run `load_command`. If it is not atomic, the target is marked as loading until it has succeeded."""
+    context = target.context
+    previous = planned.last_load
+    if target.look_when_idle().last_load != previous:
+        raise outdated("another restore has run")
+    # After an unfinished load, the last whole data is in the copy that was made before it.
+    whole_copy = previous.copy if previous.is_unfinished else copy
+    load = LastLoad(context.run.id, context.run.job, snapshot, whole_copy)
+    context.check_lease()
+    target.record(replace(load, is_unfinished=not engine.is_atomic))
+    context.reporter.emit(PhaseStarted("restore", "running load_command"))
+    try:
+        end = target.load(
+            engine.dump_file, script_for(engine, context, engine.load_command), planned.algorithm
+        )
+        if end.status:
+            raise RunFailed(f"load_command in {target.place} {end}", code="load.failed")
+    except HastewardError as error:
+        state = (
+            "either the old or the new data is live" if engine.is_atomic else "the data may be half loaded"
+        )
+        error.message += f"; {state}"
+        error.hint = "remove the cause, and run the same command again"
+        raise
+    if not engine.is_atomic:
+        target.record(load)
