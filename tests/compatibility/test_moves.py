@@ -53,8 +53,19 @@ def test_no_package_imports_a_name_that_an_old_module_had(package: str) -> None:
         ("hasteward.operations.restore:restore", "hasteward.pipelines.restore.run:restore"),
         ("hasteward_sql.mysql.client:Server", "hasteward_sql.mysql.collect.client:Server"),
         ("hasteward_cnpg.plan.acts:Kind", "hasteward_cnpg.plan.acts:StepKind"),
+        ("hasteward.builtin.backup.request:BackupRequest", "hasteward.app.front:BackupRequest"),
+        ("hasteward.builtin.operator:commands", "hasteward_operator:commands"),
+        ("hasteward_standalone.dump.files:dump", "hasteward_standalone.files.dump.run:dump"),
     ],
-    ids=["now a package", "moved twice", "of an engine", "renamed"],
+    ids=[
+        "now a package",
+        "moved twice",
+        "of an engine",
+        "renamed",
+        "in a tree",
+        "a tree",
+        "below a former package",
+    ],
 )
 def test_an_old_name_works_as_the_first_import_of_a_program(old: str, new: str) -> None:
     script = f"from pkgutil import resolve_name; print(resolve_name({old!r}) is resolve_name({new!r}))"

@@ -1,27 +1,104 @@
-"""The engine that the README shows is complete enough to make a backup."""
+"""The engine of the README, as it stands there, against a real Consul server."""
 
 from __future__ import annotations
 
-import runpy
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import tomllib
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from hasteward import PODS, ClusterRef
-from hasteward.testing import FakeKubernetes, Result, World, load_engine
+import pytest
+from office import Office, until
 
-README = Path(__file__).parents[2] / "README.md"
-STORE = b"colour=blue\n# end\n"
+from hasteward_lab.ports import free_port
+
+ROOT = Path(__file__).parents[2]
+GUIDE = ROOT / "docs/developers/engines.md"
+Client = Callable[..., str]
 
 
-def test_the_engine_of_the_readme_makes_a_proven_backup(tmp_path: Path) -> None:
-    source = README.read_text(encoding="utf-8").partition("```python\n")[2].partition("```")[0]
-    module = tmp_path / "engine.py"
-    module.write_text(source, encoding="utf-8")
-    engine = load_engine(runpy.run_path(str(module))["Engine"]())
-    kubernetes = FakeKubernetes(lambda _pod, argv, _stdin: Result(STORE if argv[0] == "cat" else b""))
-    kubernetes.add(PODS, {"metadata": {"name": "shop-0", "namespace": "db"}})
-    world = World(ClusterRef("keyval", "db", "shop"), kubernetes, content=lambda: STORE, damage=lambda: None)
+def first_block(page: Path, language: str) -> str:
+    return page.read_text(encoding="utf-8").partition(f"```{language}\n")[2].partition("```")[0]
 
-    world.backup(engine)
 
-    (backup,) = world.proven()
-    assert world.repository.files[backup.snapshot.id] == STORE
+def test_the_guide_begins_with_the_engine_of_the_readme() -> None:
+    assert first_block(GUIDE, "python") == first_block(ROOT / "README.md", "python")
+
+
+@pytest.fixture
+def office(tmp_path: Path) -> Office:
+    """A machine on which the README's engine has the entry point of the guide."""
+    metadata = tmp_path / "site/hasteward_consul-1.dist-info"
+    metadata.mkdir(parents=True)
+    (metadata.parent / "hasteward_consul.py").write_text(first_block(ROOT / "README.md", "python"))
+    entry_points = tomllib.loads(first_block(GUIDE, "toml"))["project"]["entry-points"]["hasteward.engines"]
+    (metadata / "METADATA").write_text("Name: hasteward-consul\nVersion: 1\n")
+    (metadata / "entry_points.txt").write_text(f"[hasteward.engines]\nconsul = {entry_points['consul']}\n")
+    office = Office(tmp_path)
+    office.environment["PYTHONPATH"] = str(metadata.parent)
+    return office
+
+
+@pytest.fixture
+def consul(office: Office) -> Iterator[Client]:
+    """Start a server on loopback, and yield its command-line client."""
+    ports = {name: free_port() for name in ("http", "serf_lan", "server")} | {"dns": -1, "serf_wan": -1}
+    settings = {
+        "server": True,
+        "bootstrap": True,
+        "bind_addr": "127.0.0.1",
+        "data_dir": str(office.folder / "consul"),
+        "disable_update_check": True,
+        "performance": {"raft_multiplier": 1},
+        "ports": ports,
+    }
+    (file := office.folder / "consul.json").write_text(json.dumps(settings))
+    address = office.environment["HASTEWARD_CONSUL_HTTP_ADDR"] = f"127.0.0.1:{ports['http']}"
+
+    def client(*words: str) -> str:
+        environment = os.environ | {"CONSUL_HTTP_ADDR": address}
+        return subprocess.run(
+            ["consul", *words], env=environment, capture_output=True, text=True, check=False
+        ).stdout
+
+    with subprocess.Popen(["consul", "agent", f"-config-file={file}"], text=True) as server:
+        try:
+            until(lambda: "Success" in client("kv", "put", "colour", "blue"), server)
+            yield client
+        finally:
+            server.kill()
+
+
+@pytest.mark.servers
+@pytest.mark.always
+@pytest.mark.skipif(
+    not shutil.which("consul"), reason="needs consul, which `make setup` fetches with micromamba"
+)
+def test_it_backs_up_verifies_restores_and_runs_on_a_schedule(office: Office, consul: Client) -> None:
+    def run(line: str) -> str:
+        done = office(*shlex.split(line.partition("hasteward ")[2]))
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    backup, verify, restore = first_block(GUIDE, "console").splitlines()
+    run(backup)
+    assert "loads, but was not compared" in run(verify)
+    consul("kv", "put", "colour", "grey")
+    consul("kv", "put", "new", "key")
+
+    (way_back,) = re.findall("Undo it: (.*)", run(restore))
+    assert consul("kv", "get", "-recurse") == "colour:blue\n"
+    run(f"{way_back} --yes")
+    assert consul("kv", "get", "-recurse") == "colour:grey\nnew:key\n"
+
+    jobs = "".join(f'[jobs.{name}]\nschedule = "0 3 * * *"\n' for name in ("backup", "verify"))
+    office.configured(f'[clusters.main]\nengine = "consul"\nvia = ""\n{jobs}')
+    run("hasteward run --due")
+    run("hasteward triage -c main")
+    listed = office.data("get", "backups", "-e", "consul", "--type", "backup")["backups"]
+    assert [backup["verdict"] for backup in listed] == ["loads", "loads"]

@@ -19,7 +19,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Known
 from hasteward.domain.report import Authority
 from hasteward.domain.snapshots.manifest import Section
-from hasteward.ports.context import DumpProof, RestoreOutcome
+from hasteward.ports.context import DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.kubernetes import PODS, Output
 from hasteward.testing import EngineConformance
 
@@ -243,7 +243,18 @@ def info_reads_a_file(patch: Patch, _tests: Any) -> None:
     patch.setattr(plugin, "info", info, raising=False)
 
 
+def the_restore_ignores_its_options(patch: Patch, _tests: Any) -> None:
+    restore = module("restore")
+    honest = restore.restore
+    patch.setattr(restore, "restore", lambda *arguments: honest(*arguments[:3], RestoreOptions()))
+
+
 DEFECTS = [
+    (
+        the_restore_ignores_its_options,
+        "test_a_database_that_is_not_in_the_backup_is_refused",
+        "DID NOT RAISE",
+    ),
     (a_failed_read_is_the_newest_version, NO_READ, "shop-1 healthy"),
     (nothing_is_read_at_all, "test_with_nothing_to_read_nothing_is_healthy", "not True"),
     (nothing_is_read_at_all, "test_a_cluster_that_does_not_exist_is_bad_input", "DID NOT RAISE"),

@@ -9,7 +9,7 @@ PAGE = Path(__file__).parents[2] / "docs" / "developers" / "engines.md"
 
 
 def test_every_file_of_the_toy_is_shown_as_it_is_or_linked(toy: Path) -> None:
-    page = PAGE.read_text(encoding="utf-8")
+    page = PAGE.read_text(encoding="utf-8").partition("## An engine on the hooks")[2]
     shown = re.findall(r"^```(?:toml|python)\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     files = {
         path.relative_to(toy).as_posix(): path.read_text(encoding="utf-8")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -25,18 +26,19 @@ ENGINES = sorted(
 )
 
 
-def build(folder: Path, **settings: str) -> subprocess.CompletedProcess[str]:
+def build(folder: Path, project: Path = ROOT, **settings: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, "-c", f"import whole; whole.build_wheel({str(folder)!r}, {settings!r})"],
         env={**os.environ, "PYTHONPATH": str(ROOT / "core")},
+        cwd=project,
         capture_output=True,
         text=True,
         check=False,
     )
 
 
-def install(folder: Path, **settings: str) -> Path:
-    built = build(folder, **settings)
+def install(folder: Path, project: Path = ROOT, **settings: str) -> Path:
+    built = build(folder, project, **settings)
     assert built.returncode == 0, built.stderr
     (wheel,) = folder.glob("*.whl")
     quiet = ["--quiet", "--disable-pip-version-check", "--no-compile", "--no-index", "--no-deps"]
@@ -110,3 +112,37 @@ def test_an_unknown_engine_builds_nothing(only: str, tmp_path: Path) -> None:
     assert done.returncode == 1
     assert done.stderr.startswith(f"only={only}: choose from cnpg, galera, ")
     assert list(tmp_path.iterdir()) == []
+
+
+def test_core_brings_the_plugins_that_were_not_left_out_and_only_their_libraries(tmp_path: Path) -> None:
+    site = install(tmp_path, ROOT / "core", without="operator,s3,notices")
+    (core,) = metadata.distributions(path=[str(site)])
+
+    modules = sorted(path.parent.name for path in site.glob("*/__init__.py"))
+    assert modules == ["hasteward", "hasteward_commands", "hasteward_hosts"]
+    assert {line.name for line in required(core)} & {"tomlkit", "botocore", "apprise"} == {"tomlkit"}
+    assert "hasteward-cnpg==0.2.* ; extra == 'cnpg'" in (core.requires or ())
+
+
+def test_the_commands_cannot_be_left_out(tmp_path: Path) -> None:
+    done = build(tmp_path, without="commands")
+
+    assert (done.returncode, done.stderr) == (
+        1,
+        "without=commands: choose from hosts, notices, operator, s3\n",
+    )
+
+
+def test_the_source_distribution_of_core_builds_only_with_its_plugins(tmp_path: Path) -> None:
+    script = f"import whole; whole.build_sdist({str(tmp_path)!r})"
+    subprocess.run([sys.executable, "-c", script], cwd=ROOT / "core", check=True)
+    subprocess.run(["tar", "-xf", *tmp_path.glob("*.tar.gz")], cwd=tmp_path, check=True)
+    source = tmp_path / f"hasteward-{metadata.version('hasteward')}"
+
+    site = install(tmp_path, source)
+    shutil.rmtree(source / "plugins" / "operator")
+    refused = build(tmp_path, source)
+
+    assert {path.parent.name for path in site.glob("*/__init__.py")} == {"hasteward", *PLUGINS}
+    assert refused.returncode == 1
+    assert "plugins/operator is missing" in refused.stderr

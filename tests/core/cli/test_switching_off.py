@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,8 +14,10 @@ from office import Office
 from toy_cli import CLUSTER, STORE, Entry
 
 from hasteward import Message, NamedCluster, OptionSpec, hookimpl
+from hasteward.cli import catalog
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 from hasteward.plugins import registry
+from hasteward.plugins.bundled import STAND_INS, StandIn
 
 ALL = "operator,hosts,s3,notices"
 LIBRARIES = ("botocore", "boto3", "apprise", "prometheus_client", "cronsim")
@@ -242,3 +244,67 @@ def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
     assert (backup.code, prune.code) == (0, 3)
     assert "the plugin jobs cannot be loaded" in backup.err
     assert "needs the plugin jobs, which cannot be loaded" in prune.err
+
+
+@pytest.fixture
+def leave_out(cli: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Setter]:
+    """Make an optional group unimportable, as after a build with ``without=``."""
+    caches = (registry.absent_groups, registry._load_built_in, catalog._installed)
+
+    def forget_plugins() -> None:
+        for cache in caches:
+            cache.cache_clear()
+
+    def leave_out(group: str) -> None:
+        for module in [f"hasteward_{group}", *sys.modules]:
+            if module.partition(".")[0] == f"hasteward_{group}":
+                monkeypatch.setitem(sys.modules, module, None)
+        forget_plugins()
+
+    yield leave_out
+    forget_plugins()
+
+
+@pytest.mark.parametrize(
+    ("group", "file", "words"),
+    [
+        ("hosts", "", ("timer", "status")),
+        ("hosts", f"{JOB}[jobs.prune]\nkeep_last = 100", ("prune", "--dry-run")),
+        ("operator", "", ("serve",)),
+        ("operator", "", ("prune", *STORE, "--by-policy")),
+        ("s3", "", ("recover",)),
+        ("notices", 'notify = ["json://127.0.0.1:1"]', BACKUP),
+    ],
+)
+def test_a_plugin_that_is_not_installed_counts_as_switched_off(
+    cli: Any, leave_out: Setter, config: Path, group: str, file: str, words: tuple[str, ...]
+) -> None:
+    leave_out(group)
+    assert cli(*BACKUP).code == 0
+    config.write_text(file)
+
+    (error,) = cli(*words, "--output=json").envelope["errors"]
+
+    assert error["code"] == "plugin.disabled"
+    assert error["message"].endswith(f"needs the plugin {group}, which is not installed")
+
+
+def test_a_variable_of_a_plugin_that_is_not_installed_is_not_ignored(
+    cli: Any, leave_out: Setter, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    leave_out("notices")
+    monkeypatch.setenv("HASTEWARD_PRE_HOOK", "false")
+
+    assert "HASTEWARD_PRE_HOOK) needs the plugin notices" in cli(*BACKUP).err
+
+
+def test_the_stand_ins_declare_what_the_optional_plugins_do() -> None:
+    for plugin in registry.built_in().loaded:
+        if plugin.origin.startswith("hasteward_commands."):
+            continue
+        stand_in = STAND_INS.get(plugin.name, StandIn())
+        commands = {spec.name: spec.observed for spec in plugin.commands}
+        acting_options = {option.name: option.kind for option in plugin.options if not option.default}
+
+        assert {spec.name: spec.observed for spec in stand_in.commands()} == commands
+        assert dict(stand_in.option_kinds) == acting_options

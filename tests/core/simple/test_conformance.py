@@ -1,0 +1,54 @@
+"""A simple engine passes the published tests with the published fakes, on a host and in a pod."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from hasteward import DrillOptions
+from hasteward.testing import HEALTHY, DrillConformance, EngineConformance, ScratchPods, ViaConformance, World
+
+from tests.core.simple.notebook import SAVED, Notebook, notebook_world
+
+
+class OnAHost:
+    engine = Notebook()
+    states = ("empty",)
+    # Every attempt starts some fifty processes.
+    stride = 7
+    in_pod = False
+
+    @pytest.fixture(autouse=True)
+    def machine(self, tmp_path: Path) -> Iterator[None]:
+        self.folder = tmp_path
+        with ExitStack() as self.stack:
+            yield
+
+    def world(self, state: str = HEALTHY) -> World:
+        world = notebook_world(self.folder, in_pod=self.in_pod, notes=SAVED if state == HEALTHY else "")
+        world.kubernetes.program = self.stack.enter_context(closing(ScratchPods(world.kubernetes.program)))
+        return world
+
+
+class TestOnAHost(OnAHost, EngineConformance, ViaConformance, DrillConformance):
+    pass
+
+
+class TestInAPod(OnAHost, EngineConformance, DrillConformance):
+    in_pod = True
+
+
+class TestWithPrograms(OnAHost, DrillConformance):
+    def world(self, state: str = HEALTHY) -> World:
+        world = super().world(state)
+        world.drill = DrillOptions(programs="/usr/bin")
+        return world
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+class TestWithEveryFault(TestOnAHost):
+    stride = 1
