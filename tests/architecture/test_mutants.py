@@ -30,6 +30,7 @@ LIST = Path(__file__).with_name("surviving_mutants.txt")
 MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-8")]
 #: The tests of these modules, below tests. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
 TESTS = {
+    "hasteward.domain.backups.history": ["core/domain", "plugins/commands/fleet/test_rules.py"],
     "hasteward.domain.*": ["core/domain"],
     "hasteward.streams.proof": [
         "core/streams/test_proof.py",

@@ -27,7 +27,7 @@ REPORT = r"""report() {
   dots=$!
   "$@" >"$log" 2>&1 9<&-
   status=$?
-  { kill "$dots"; wait "$dots"; } 2>/dev/null
+  { kill -KILL "$dots"; wait "$dots"; } 2>/dev/null
   printf '\nhasteward-status %s\n' "$status"
   tail -c 1000 "$log"
 }

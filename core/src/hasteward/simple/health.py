@@ -70,7 +70,7 @@ def _ask_health(engine: EngineDefinition, target: SimpleTarget) -> CommandEnd:
 
 def _half_loaded(cluster: ClusterRef, load: LastLoad) -> Diagnosis:
     return Diagnosis(
-        "restore-unfinished",
+        "simple-half-loaded",
         Severity.CRITICAL,
         f"a restore of {cluster.name} has not finished",
         (load.problem,),
