@@ -33,14 +33,9 @@ def test_the_guide_begins_with_the_engine_of_the_readme() -> None:
 @pytest.fixture
 def office(tmp_path: Path) -> Office:
     """A machine on which the README's engine has the entry point of the guide."""
-    metadata = tmp_path / "site/hasteward_consul-1.dist-info"
-    metadata.mkdir(parents=True)
-    (metadata.parent / "hasteward_consul.py").write_text(first_block(ROOT / "README.md", "python"))
     entry_points = tomllib.loads(first_block(GUIDE, "toml"))["project"]["entry-points"]["hasteward.engines"]
-    (metadata / "METADATA").write_text("Name: hasteward-consul\nVersion: 1\n")
-    (metadata / "entry_points.txt").write_text(f"[hasteward.engines]\nconsul = {entry_points['consul']}\n")
     office = Office(tmp_path)
-    office.environment["PYTHONPATH"] = str(metadata.parent)
+    office.install_engine("consul", entry_points["consul"], first_block(ROOT / "README.md", "python"))
     return office
 
 
@@ -91,7 +86,7 @@ def test_it_backs_up_verifies_restores_and_runs_on_a_schedule(office: Office, co
     consul("kv", "put", "colour", "grey")
     consul("kv", "put", "new", "key")
 
-    (way_back,) = re.findall("Undo it: (.*)", run(restore))
+    (way_back,) = re.findall("next: (hasteward restore .*)", run(restore))
     assert consul("kv", "get", "-recurse") == "colour:blue\n"
     run(f"{way_back} --yes")
     assert consul("kv", "get", "-recurse") == "colour:grey\nnew:key\n"

@@ -49,6 +49,16 @@ class Office:
         path = json.dumps([str(self.folder / name)])
         return f'[clusters.{name}]\nvia = {json.dumps(via)}\ndb_type = "files"\npath = {path}\n{more}\n'
 
+    def install_engine(self, name: str, target: str, source: str) -> None:
+        """Give this machine an engine whose entry point is `target`, in a module with this `source`."""
+        module = target.partition(":")[0]
+        metadata = self.folder / f"site/{module}-1.dist-info"
+        metadata.mkdir(parents=True)
+        (metadata.parent / f"{module}.py").write_text(source)
+        (metadata / "METADATA").write_text(f"Name: {module}\nVersion: 1\n")
+        (metadata / "entry_points.txt").write_text(f"[hasteward.engines]\n{name} = {target}\n")
+        self.environment["PYTHONPATH"] = str(metadata.parent)
+
     def hook(self, word: str, then: str = ":") -> str:
         """Return a command, as a TOML array, that appends `word` to the log and runs `then`."""
         return json.dumps(["sh", "-c", f"echo {word} >> {self.log}; {then}"])

@@ -18,7 +18,7 @@ class OnAHost:
     engine = Notebook()
     states = ("empty",)
     # Every attempt starts some fifty processes.
-    stride = 7
+    stride = 13
     in_pod = False
 
     @pytest.fixture(autouse=True)

@@ -112,12 +112,44 @@ def test_half_loaded_data_is_flagged_until_a_restore_succeeds(world: World) -> N
     checks = engine().hooks.checks(world.context(), world.cluster)
     assert [check.id for check in checks if check.verdict is CheckStatus.PROBLEM] == ["restore"]
 
-    world.restore(engine())
+    way_back = world.restore(engine()).way_back
 
+    assert caught.value.hint.endswith(way_back)
     assert world.content() == SAVED
     assert world.backup(engine()).incomplete == ()
     follow(world, caught.value.hint)
     assert world.content() == CHANGED
+
+
+def test_a_copy_that_the_check_rejects_is_no_way_back(world: World) -> None:
+    with pytest.raises(Refused, match="live data cannot be backed up") as caught:
+        world.restore(engine(dump_command="echo NOAUTH"))
+
+    assert (world.content(), world.residue()) == (CHANGED, [])
+    assert "as it was before" not in caught.value.hint
+
+
+def test_two_servers_of_one_name_on_a_host_have_a_mark_each(world: World) -> None:
+    variables = (OptionSpec("notes_port", "?"),)
+    world.options = {"notes_port": "1"}
+    with pytest.raises(RunFailed):
+        world.restore(engine(variables=variables, load_command="false"))
+
+    world.options = {"notes_port": "2"}
+    world.restore(engine(variables=variables))
+
+    assert world.approval.plans[-1].replaced == ("all data of shop in this host with NOTES_PORT=2",)
+    world.options = {"notes_port": "1"}
+    assert world.backup(engine(variables=variables)).incomplete == ("shop",)
+
+
+def test_the_users_own_variable_for_another_server_is_not_overlooked(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("NOTES_PORT", "2")
+
+    with pytest.raises(InvalidInput, match="NOTES_PORT is set here"):
+        world.restore(engine(variables=(OptionSpec("notes_port", "?", default="1"),)))
 
 
 def test_a_person_can_say_that_the_data_is_whole(world: World) -> None:
@@ -161,6 +193,9 @@ def test_a_backup_that_loads_is_tested_but_not_verified(world: World) -> None:
 
     (entry,) = world.proven()
     assert (entry.verdict.result, entry.verified, entry.forecast) == ("loads", False, None)
+    with pytest.raises(InvalidInput) as caught:
+        follow(world, "latest-verified")
+    assert caught.value.hint.endswith(f"--snapshot {entry.snapshot.short_id}")
 
 
 def test_a_missing_program_says_nothing_about_the_backup_or_the_server(world: World) -> None:

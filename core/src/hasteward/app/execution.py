@@ -210,6 +210,7 @@ class Execution:
         for option in engine.options:
             if option.secret and (value := request.options.get(option.name)):
                 self.recorder.hide(str(value))
+                self.recorder.hide(str(value).replace("'", r"'\''"))  # as a shell's trace quotes it
         if request.via is not None and not engine.info.via:
             raise InvalidInput(
                 f"engine {engine.info.name} works through Kubernetes only, so --via has no meaning for it",

@@ -254,7 +254,7 @@ def report_early_error(error: Exception, arguments: Sequence[str]) -> int:
     if failure.code in {"usage", "config.unknown_key"}:
         if off := switched_off():
             failure.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
-        if absent := absent_groups():
+        if failure.code == "config.unknown_key" and (absent := absent_groups()):
             failure.message += f" (hasteward is installed without {', '.join(sorted(absent))})"
     mode = OutputMode.HUMAN
     wanted = _peek_option(arguments, "--output", "HASTEWARD_OUTPUT")

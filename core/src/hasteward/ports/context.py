@@ -108,7 +108,18 @@ def _no_lease() -> None:
     """Do nothing. This is the default of `check_lease`, because hooks that only read need no Lease."""
 
 
-def _no_live_copy() -> str:
+class SaveLiveData(Protocol):
+    """Stores a pre-restore copy in the repository, with the engine's `dump`, and prints the way back."""
+
+    def __call__(self, *, check: Callable[[RestoreSource], None] | None = None, last_whole: str = "") -> str:
+        """Save the live data, and return the id of the snapshot.
+
+        `check` reads the stored copy, and raises if it could not be restored. If the live data is half
+        loaded, `last_whole` is the snapshot from before that load, and the way back leads there.
+        """
+
+
+def _no_live_copy(**_arguments: object) -> str:
     raise InvalidInput("only the hook restore can save the live data")
 
 
@@ -131,8 +142,7 @@ class EngineContext:
     `share` is the cluster's part of a server that it shares with other clusters.
 
     `save_live_data` is for a `restore` that cannot keep the replaced data in the server. Call it after the
-    plan was approved: core then calls `dump`, stores a pre-restore copy, and prints the command that restores
-    it. The result is the id of that snapshot.
+    plan was approved.
     """
 
     kubernetes: Kubernetes
@@ -151,7 +161,7 @@ class EngineContext:
     share: ServerShare = field(default_factory=ServerShare)
     memo: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
     is_unlocked: bool = False
-    save_live_data: Callable[[], str] = field(default=_no_live_copy, compare=False, repr=False)
+    save_live_data: SaveLiveData = field(default=_no_live_copy, compare=False, repr=False)
 
 
 class DumpSink(Protocol):

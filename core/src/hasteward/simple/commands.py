@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from hasteward.domain.errors import (
+    InvalidInput,
     RunFailed,
 )
 from hasteward.domain.option import Value
+from hasteward.domain.text import without_passwords
 from hasteward.ports.context import (
     EngineContext,
 )
@@ -70,6 +73,30 @@ def script_for(
     return Script(("sh", "-c", _STRICT_SHELL, "sh", setup + command, engine.name), feed)
 
 
+def server_variables(engine: EngineDefinition, context: EngineContext) -> str:
+    """Return the variables that may choose the server, as ``NAME=VALUE ...`` and without secrets.
+
+    Raises InvalidInput if our own environment names another value, which the commands would not inherit.
+    """
+    assignments = []
+    for option in engine.variables:
+        if option.secret or option.verbs:
+            continue
+        variable = option.name.upper()
+        value = context.options.get(option.name, option.default)
+        text = "" if value is None else _as_text(value)
+        is_overlooked = value == option.default and os.environ.get(variable, "") not in {"", text}
+        if is_overlooked and context.via is not None:
+            raise InvalidInput(
+                f"{variable} is set here, but not passed on to the commands, which may use another server",
+                hint=f"give --{option.name.replace('_', '-')}, or unset {variable}",
+                code="option.variable",
+            )
+        if text:
+            assignments.append(f"{variable}={without_passwords(text)}")
+    return " ".join(assignments)
+
+
 def _as_text(value: Value) -> str:
     """Return a list as lines, and a boolean as "1" or ""."""
     if isinstance(value, bool):
@@ -90,7 +117,7 @@ class CommandEnd:
         found = _STATUS.search(report)
         if found is None:
             raise RunFailed(f"the engine's command did not run: {report.strip()}", code="exec.failed")
-        return cls(int(found[1]), " ".join(found[2].split()))
+        return cls(int(found[1]), found[2].strip())
 
     @property
     def is_answer(self) -> bool:

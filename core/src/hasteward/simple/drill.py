@@ -87,7 +87,7 @@ def drill(
         helper = helper_like(pod, container_of(context, pod), options)
         return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=[pod])
     kind.check(options)
-    target = SimpleTarget.find(context, cluster)
+    target = SimpleTarget.find(engine, context, cluster)
     # A check removes no older upload, so it cannot count on that space.
     target.require_space(replace(target.look(), uploads=()), manifest.size)
     is_approved = context.approve(kind.plan(cluster, manifest, f"in {target.place}"))

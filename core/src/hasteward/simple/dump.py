@@ -34,12 +34,12 @@ def dump(
         raise InvalidInput(
             f"engine {engine.name} does not offer -i", hint="omit it", code="option.not_offered"
         )
-    target = SimpleTarget.find(context, cluster)
+    target = SimpleTarget.find(engine, context, cluster)
     place = target.place
     member = place.name if isinstance(place, PodRef) else cluster.name
     state = target.look_when_idle()
     if not context.approve(
-        Plan(f"back up {cluster}", (Step(f"save the output of dump_command in {place}"),))
+        Plan(f"back up {cluster}", (Step(f"save the output of dump_command in {target}"),))
     ):
         return DumpProof(member, "", (), planned_only=True)
     end_orphans(context, place)

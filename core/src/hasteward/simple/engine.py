@@ -44,7 +44,7 @@ _OPTIONS = (
     ),
 )
 #: the shell needs these variables for itself
-_SHELL_VARIABLES = frozenset({"path", "home", "ifs", "pwd", "uid"})
+_SHELL_VARIABLES = frozenset({"path", "home", "ifs", "pwd", "uid", "user", "shell", "lang"})
 
 
 class SimpleEngine(EngineDefinition, EngineSpec):
@@ -138,11 +138,11 @@ class SimpleEngine(EngineDefinition, EngineSpec):
         """List what an interrupted restore has left: its upload, and its mark."""
         from hasteward.simple.leftovers import list_leftovers
 
-        return list_leftovers(context, cluster)
+        return list_leftovers(self, context, cluster)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Remove the upload or the mark of an interrupted restore."""
         from hasteward.simple.leftovers import discard
 
-        discard(context, cluster, chosen)
+        discard(self, context, cluster, chosen)

@@ -20,28 +20,28 @@ from hasteward.ports.context import (
 from hasteward.ports.kubernetes import PodRef
 from hasteward.simple.commands import REPORT_BRIEFLY, CommandEnd, script_for
 from hasteward.simple.definition import EngineDefinition
-from hasteward.simple.target import LastLoad, SimpleTarget
+from hasteward.simple.target import SimpleTarget, TargetState
 
 
 def triage(engine: EngineDefinition, context: EngineContext, cluster: ClusterRef) -> TriageReport:
     """Report the health of the one server, and an unfinished load."""
-    target = SimpleTarget.find(short(context), cluster)
+    target = SimpleTarget.find(engine, short(context), cluster)
     member = target.place.name if isinstance(target.place, PodRef) else cluster.name
-    reading = attempt(member, lambda: (_ask_health(engine, target), target.look().last_load))
+    reading = attempt(member, lambda: (_ask_health(engine, target), target.look()))
     if not isinstance(reading, Known):
         unread = Assessment(member, "server", Health.UNDETERMINABLE, (), missing=(why_not(reading),))
         return TriageReport(cluster, Authority.UNDETERMINABLE, why_not(reading), (unread,), ())
-    end, load = reading.value
+    end, state = reading.value
     evidence = f"health_command {end}" if end.status else "health_command has succeeded"
     assessment = Assessment(member, "server", Health.DOWN if end.status else Health.HEALTHY, (evidence,))
-    diagnoses = (_half_loaded(cluster, load),) if load.is_unfinished else ()
+    diagnoses = (_half_loaded(cluster, state),) if state.last_load.is_unfinished else ()
     return TriageReport(cluster, Authority.PROVABLE, "the engine knows one server", (assessment,), diagnoses)
 
 
 def checks(engine: EngineDefinition, context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
     """Yield the checks of ``doctor``. An error ends them."""
     try:
-        target = SimpleTarget.find(short(context), cluster)
+        target = SimpleTarget.find(engine, short(context), cluster)
         state = target.look()
         if engine.health_command:
             end = _ask_health(engine, target)
@@ -49,7 +49,7 @@ def checks(engine: EngineDefinition, context: EngineContext, cluster: ClusterRef
                 "database", f"health_command {end}", CheckStatus.PROBLEM if end.status else CheckStatus.OK
             )
         if state.last_load.is_unfinished:
-            yield Check.diagnosed("restore", _half_loaded(cluster, state.last_load))
+            yield Check.diagnosed("restore", _half_loaded(cluster, state))
         target.require_space(state, 0)
         yield Check("restore", f"a dump can be uploaded to {state.upload_parent} in {target.place}")
     except HastewardError as error:
@@ -68,11 +68,11 @@ def _ask_health(engine: EngineDefinition, target: SimpleTarget) -> CommandEnd:
     return end
 
 
-def _half_loaded(cluster: ClusterRef, load: LastLoad) -> Diagnosis:
-    return Diagnosis(
-        "simple-half-loaded",
-        Severity.CRITICAL,
-        f"a restore of {cluster.name} has not finished",
-        (load.problem,),
-        f"hasteward restore {cluster.flags} --snapshot {load.snapshot}",
-    )
+def _half_loaded(cluster: ClusterRef, state: TargetState) -> Diagnosis:
+    load = state.last_load
+    summary = f"a restore of {cluster.name} has not finished"
+    remedy = f"hasteward restore {cluster.flags} --snapshot {load.snapshot}"
+    if state.is_busy:
+        summary = f"a restore of {cluster.name} is running; wait until it has ended"
+        remedy = f"hasteward triage {cluster.flags}"
+    return Diagnosis("simple-half-loaded", Severity.CRITICAL, summary, (load.problem,), remedy)

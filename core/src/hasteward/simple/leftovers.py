@@ -10,28 +10,38 @@ from hasteward.domain.restore.kept_data import KeptData, KeptKind, require_liste
 from hasteward.ports.context import (
     EngineContext,
 )
+from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.target import SimpleTarget, TargetState
 
 
-def list_leftovers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+def list_leftovers(
+    engine: EngineDefinition, context: EngineContext, cluster: ClusterRef
+) -> tuple[KeptData, ...]:
     """Return the uploads, and the mark of an unfinished load."""
-    return tuple(_leftovers(cluster, SimpleTarget.find(context, cluster).look()))
+    return tuple(_leftovers(cluster, SimpleTarget.find(engine, context, cluster).look()))
 
 
 def _leftovers(cluster: ClusterRef, state: TargetState) -> Iterator[KeptData]:
     load = state.last_load
     if load.is_unfinished:
+        earlier = f" (the data before it: {load.copy})" if load.copy else ""
         yield KeptData(
-            cluster.name, f"the load of snapshot {load.snapshot}", load.run, load.job, KeptKind.INCOMPLETE
+            cluster.name,
+            f"the load of snapshot {load.snapshot}{earlier}",
+            load.run,
+            load.job,
+            KeptKind.INCOMPLETE,
         )
     for path in state.uploads:
         job, _, run = path.rpartition("/upload.")[2].partition(".")
         yield KeptData(path, "an uploaded dump", run, job, KeptKind.LEFTOVER)
 
 
-def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+def discard(
+    engine: EngineDefinition, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
+) -> None:
     """Remove the `chosen` uploads, or the mark."""
-    target = SimpleTarget.find(context, cluster)
+    target = SimpleTarget.find(engine, context, cluster)
     state = target.look_when_idle()
     require_listed(chosen, tuple(_leftovers(cluster, state)))
     for data in chosen:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     HastewardError,
+    Interrupted,
     InvalidInput,
     Refused,
     RunFailed,
@@ -23,6 +24,7 @@ from hasteward.ports.context import (
     RestoreOutcome,
     RestoreSource,
 )
+from hasteward.ports.interruption import signal_name
 from hasteward.simple.commands import script_for
 from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.target import LastLoad, SimpleTarget, TargetState
@@ -40,23 +42,28 @@ def restore(
         raise InvalidInput(
             f"engine {engine.name} does not offer --database", hint="omit it", code="option.not_offered"
         )
-    target = SimpleTarget.find(context, cluster)
+    target = SimpleTarget.find(engine, context, cluster)
     state = target.look_when_idle()
-    target.require_space(state, source.manifest.size)
+    # The pre-restore copy is checked there too, and is taken to be as large as the backup.
+    dumps = 2 if options.keep_old and engine.check_command else 1
+    target.require_space(state, dumps * source.manifest.size)
     if not context.approve(_plan(engine, target, state.last_load, source, options)):
         return RestoreOutcome(planned_only=True)
     context.check_lease()
     end_orphans(context, target.place)
     try:
         checks = _upload(engine, target, source, force=options.explicit_force)
-        copy = context.save_live_data()[:8] if options.keep_old else ""
+        copy = _save_live_data(engine, target, state.last_load, options) if options.keep_old else ""
         _load(engine, target, state, source.snapshot_id[:8], copy)
     except (HastewardError, KeyboardInterrupt):
         with suppress(HastewardError):  # the next restore removes it otherwise
             replace(target, context=short(context)).remove_upload(target.own_upload)
         raise
-    kept = (f"the replaced data, as snapshot {copy}",) if copy else ()
-    return RestoreOutcome((f"all data of {cluster.name}",), kept, checks)
+    replaced = "half loaded" if state.last_load.is_unfinished else "replaced"
+    kept = (f"the {replaced} data, as snapshot {copy}",) if copy else ()
+    return RestoreOutcome(
+        (f"all data of {cluster.name}, as load_command reports; it was not compared",), kept, checks
+    )
 
 
 def _plan(
@@ -84,7 +91,7 @@ def _plan(
     return Plan(
         f"restore {target.cluster} from snapshot {source.snapshot_id[:8]} of {manifest.dated}",
         tuple(steps),
-        gives_up=(f"all data of {target.cluster.name} in {target.place} ({fate})",),
+        gives_up=(f"all data of {target.cluster.name} in {target} ({fate})",),
         notes=tuple(notes),
         after=last_load.run,
     )
@@ -112,6 +119,28 @@ def _upload(
     return tuple(passed)
 
 
+def _save_live_data(
+    engine: EngineDefinition, target: SimpleTarget, last_load: LastLoad, options: RestoreOptions
+) -> str:
+    """Back up the live data, check that copy like any dump, and return its short id."""
+    context = target.context
+    if last_load.is_unfinished:
+        return context.save_live_data(last_whole=last_load.copy)[:8]
+
+    def check(copy: RestoreSource) -> None:
+        script = script_for(engine, context, engine.check_command, with_secrets=False)
+        end = target.only_check(copy, engine.dump_file, script)
+        problem = f"its copy is saved as {copy.snapshot_id[:8]}, but check_command {end}"
+        if end.status and not options.explicit_force:
+            raise Refused(
+                problem, hint="check that the server gives a valid dump", code="restore.check_failed"
+            ).forcible()
+        if end.status:
+            context.reporter.emit(Warned("restore.unchecked", f"the live data may be lost: {problem}"))
+
+    return context.save_live_data(check=check if engine.check_command else None)[:8]
+
+
 def _load(
     engine: EngineDefinition, target: SimpleTarget, planned: TargetState, snapshot: str, copy: str
 ) -> None:
@@ -126,16 +155,17 @@ def _load(
     context.check_lease()
     target.record(replace(load, is_unfinished=not engine.is_atomic))
     context.reporter.emit(PhaseStarted("restore", "running load_command"))
+    state = "either the old or the new data is live" if engine.is_atomic else "the data may be half loaded"
     try:
         end = target.load(
             engine.dump_file, script_for(engine, context, engine.load_command), planned.algorithm
         )
         if end.status:
             raise RunFailed(f"load_command in {target.place} {end}", code="load.failed")
+    except KeyboardInterrupt as interrupt:
+        message = f"stopped by {signal_name(interrupt)} during load_command; {state}"
+        raise Interrupted(message, hint="run the same command again") from None
     except HastewardError as error:
-        state = (
-            "either the old or the new data is live" if engine.is_atomic else "the data may be half loaded"
-        )
         error.message += f"; {state}"
         error.hint = "remove the cause, and run the same command again"
         raise

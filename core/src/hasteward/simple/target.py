@@ -26,7 +26,8 @@ from hasteward.ports.context import (
 )
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PodRef
-from hasteward.simple.commands import REPORT, CommandEnd, Script
+from hasteward.simple.commands import REPORT, CommandEnd, Script, server_variables
+from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.place import find_place
 from hasteward.streams.proof import Algorithm
 
@@ -156,13 +157,19 @@ class SimpleTarget:
     cluster: ClusterRef
     place: Place
     upload_dir: str
+    #: see `server_variables`
+    variables: str = ""
 
     @classmethod
-    def find(cls, context: EngineContext, cluster: ClusterRef) -> SimpleTarget:
+    def find(cls, engine: EngineDefinition, context: EngineContext, cluster: ClusterRef) -> SimpleTarget:
         """Return the server that the options name."""
+        upload_dir = str(context.options.get("upload_dir") or "")
         return cls(
-            context, cluster, find_place(context, cluster), str(context.options.get("upload_dir") or "")
+            context, cluster, find_place(context, cluster), upload_dir, server_variables(engine, context)
         )
+
+    def __str__(self) -> str:
+        return f"{self.place} with {self.variables}" if self.variables else str(self.place)
 
     def look(self) -> TargetState:
         """Read the state. Changes nothing."""
@@ -257,7 +264,8 @@ class SimpleTarget:
 
     def _argv(self, script: str, *arguments: str) -> list[str]:
         # Without the namespace, which on a host is by default the name of the machine that runs hasteward.
-        key = hashlib.sha256(f"{self.cluster.engine}/{self.cluster.name}".encode()).hexdigest()[:16]
+        server = f"{self.cluster.engine} {self.cluster.name} {self.variables}"
+        key = hashlib.sha256(os.fsencode(server)).hexdigest()[:16]
         return ["sh", "-c", _FOLDERS + script, "sh", key, self.upload_dir, *arguments]
 
     def _run(self, script: str, *arguments: str) -> Captured:

@@ -23,6 +23,8 @@ from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import ApiUnavailable
 from hasteward.testing import ToyEngine
 
+from tests.core.simple.notebook import Notebook
+
 BOX = FoundCluster(ClusterRef("toy", "db", "box"))
 ALWAYS = {"system", "python", "restic", "repository", "kubernetes", "rights", "engines"}
 
@@ -114,3 +116,13 @@ def test_an_object_that_cannot_be_used_is_a_problem(cli: Any) -> None:
     code, (one,) = of_engines(cli)
 
     assert (code, one["text"]) == (4, "toy/db/box: spec.type is wrong")
+
+
+def test_a_named_cluster_is_checked_by_an_engine_that_lists_none(cli: Any) -> None:
+    cli.entries.append(Entry("notebook", ENGINE_GROUP, Notebook()))
+
+    checks = cli("doctor", "-e", "notebook", "-n", "db", "-c", "shop", "-o", "json").data["checks"]
+
+    assert [check["text"] for check in checks if check["name"] not in ALWAYS] == [
+        "notebook/db/shop: no pod in namespace db has the name or the app label shop"
+    ]

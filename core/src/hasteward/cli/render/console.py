@@ -30,7 +30,7 @@ _COLOUR_OR_CONTROL = re.compile(f"{_SGR}|{_CONTROL}")
 
 
 #: lines of an answer that contain a command
-_TO_PASTE = re.compile(r"(\s*(?:next|Get it back|Look at it): )((?:hasteward|kubectl) .*)")
+_TO_PASTE = re.compile(r"(\s*(?:next|Get it back|Look at it|the way back): )((?:hasteward|kubectl) .*)")
 
 
 class OutputMode(StrEnum):

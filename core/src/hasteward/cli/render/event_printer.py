@@ -14,7 +14,7 @@ from hasteward.app.output.steps import CurrentStep, stream_total
 from hasteward.app.recorder import Recorder
 from hasteward.cli import common_text
 from hasteward.cli.command import Verbosity
-from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.console import Console, OutputMode, complete_line
 from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
@@ -168,7 +168,7 @@ class EventPrinter(Recorder):
                 if isinstance(event, PhaseStarted):
                     self._started[event.phase] = event.text
                 # do not repeat the phase: "repository: 8726c0024f at ... is open"
-                text = event.text.removeprefix(f"{event.phase} ")
+                text = complete_line(event.text.removeprefix(f"{event.phase} "), self._console.complete)
                 self._console.note(f"{self._elapsed()}{event.phase}: {text}")
             case Warned():
                 self._console.warning(event.text)

@@ -6,6 +6,7 @@ never ``latest``, pushes out no backup, and expires.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -14,15 +15,17 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.domain.snapshots.identity import to_tag
-from hasteward.domain.snapshots.listing import SnapshotType, data_path
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, data_path
 from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.domain.snapshots.tags import PRE_RESTORE
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.common.approval import already_approved
+from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.ownership import read_identifiers
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
-from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
+from hasteward.ports.context import DumpOptions, DumpProof, EngineContext, RestoreSource
 from hasteward.ports.repository import Repository
 
 _LIFETIME = timedelta(days=30)
@@ -44,7 +47,7 @@ class LiveCopy:
     #: the command that restores the copy; "" until that is saved
     way_back: str = ""
 
-    def save(self) -> str:
+    def save(self, *, check: Callable[[RestoreSource], None] | None = None, last_whole: str = "") -> str:
         """Dump the cluster under the restore's lock, and return the id of the proven snapshot."""
         context = self.context
         context.check_lease()
@@ -59,15 +62,21 @@ class LiveCopy:
         )
         path = data_path(self.cluster, layout.file)
         try:
-            snapshot = save_proven(context, self.repository, path, tags, self._dump).snapshot
+            saved = save_proven(context, self.repository, path, tags, self._dump)
+            if check:
+                snapshot = Snapshot(saved.snapshot, context.run.started, path, tags, tree="")
+                manifest = manifest_of(
+                    self.repository, SnapshotEntry(snapshot, proven=True, manifest_id=saved.manifest)
+                )
+                check(StoredSections(context, self.repository, snapshot, lambda: manifest))
         except HastewardError as error:
             error.message = f"nothing was loaded, because the live data cannot be backed up: {error.message}"
             error.add_hint(f"to restore without a copy of it: {self.command} --no-keep-old")
             raise
-        self.way_back = f"{self.plain_command} --snapshot {snapshot[:8]}"
+        self.way_back = f"{self.plain_command} --snapshot {(last_whole or saved.snapshot)[:8]}"
         # Said now, because a run that is killed during the load prints nothing more.
         context.reporter.emit(StepDone("restore", f"the way back: {self.way_back}"))
-        return snapshot
+        return saved.snapshot
 
     def _dump(self, sink: SnapshotSink) -> DumpProof:
         context = replace(self.context, approve=already_approved, reporter=sink.comparison)

@@ -390,7 +390,7 @@ class _RestoreRun:
         except HastewardError as error:
             self.add_next_command(error, entry)
             if copy.way_back:
-                error.add_hint(f"for the data as it was before this run: {copy.way_back}")
+                error.add_hint(f"for the data as it was before: {copy.way_back}")
             raise
         return outcome, copy.way_back
 

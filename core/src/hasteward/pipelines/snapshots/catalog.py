@@ -23,6 +23,7 @@ from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_tag
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.snapshots.dropped_data import (
     OLDER_SNAPSHOT,
     describe_snapshot,
@@ -82,6 +83,7 @@ def find_snapshot(
         return _find_by_id(candidates, reference, wanted, what, tell)
 
     verified = reference == LATEST_VERIFIED
+    hint = _hint_if_unverified(candidates, wanted) if verified else "hasteward get backups"
     candidates = [entry for entry in candidates if entry.verified or not verified]
     if wanted[0].selection:
         what += f" with {', '.join(wanted[0].selection)}"
@@ -104,7 +106,7 @@ def find_snapshot(
         raise InvalidInput(
             f"the repository holds no {'verified' if verified else 'proven'} {_noun(wanted[0].type)}"
             f" of {what}",
-            hint="hasteward verify" if verified else "hasteward get backups",
+            hint=hint,
             code="snapshot.none",
         )
     if entry.damaged:
@@ -120,6 +122,15 @@ def find_snapshot(
     for warning in _warnings_about_latest(entry, matching, wanted[0].selected, now):
         tell(warning)
     return entry
+
+
+def _hint_if_unverified(listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> str:
+    """Return what to do if no backup is verified. A test cannot help if the engine does not compare."""
+    loading = (entry for entry in listed if entry.verdict and entry.verdict.result is VerdictResult.LOADS)
+    if newest := newest_proven(loading, *wanted):
+        short_id = newest.snapshot.short_id
+        return f"the engine cannot compare; for the newest backup that loads, give --snapshot {short_id}"
+    return "hasteward verify"
 
 
 def _describe_filter(wanted: SnapshotFilter) -> str:

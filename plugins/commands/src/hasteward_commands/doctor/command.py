@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, REPOSITORY, VIA
 from hasteward.cli.shared.output import is_quiet
+from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.option import Value
-    from hasteward.ports.request import RepositoryRequest
+    from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 #: how long to wait for the repository of a policy, which may be reachable only from inside Kubernetes
 _POLICY_STALL_SECONDS = 10.0
@@ -74,6 +75,14 @@ def _options(inputs: Inputs) -> dict[str, dict[str, Value]]:
     return options
 
 
+def _unlisted_cluster(inputs: Inputs) -> tuple[ClusterRequest, ...]:
+    """Return the named cluster if its engine cannot list its clusters, so that no search would find it."""
+    engine = inputs.execution.plugins.engines.get(inputs.settings.text("engine"))
+    if engine and inputs.settings.text("cluster") and not engine.supports(Capability.DISCOVER):
+        return (inputs.cluster(),)
+    return ()
+
+
 def _work(inputs: Inputs) -> Work:
     """Build the request for what the settings select: a ``--via`` server, one cluster, or all clusters."""
     from hasteward.cli.diagnostics.explanations import no_cluster
@@ -117,13 +126,14 @@ def _work(inputs: Inputs) -> Work:
             hint = "for this host give --via '', or write via = \"\""
         unknown = (InvalidInput(message, hint=hint),)
         return Work(DoctorRequest(repository=repository, unreachable=unknown, kubernetes=False), text)
+    unlisted = _unlisted_cluster(inputs)
     has_kubernetes_cluster = bool(name) or len(inputs_by_table) > len(on_hosts)
     request = DoctorRequest(
         access=inputs.access,
         repository=repository or _policy_repository(inputs),
         namespace="" if inputs.without_kubernetes else inputs.namespace,
         options=_options(inputs),
-        clusters=tuple(on_hosts.values()),
+        clusters=(*on_hosts.values(), *unlisted),
         only=name,
         unreachable=tuple(table.problem for table in tables if table.problem),
         # None: try Kubernetes, but do not insist on a kubeconfig

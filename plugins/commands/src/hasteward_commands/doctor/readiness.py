@@ -25,18 +25,24 @@ if TYPE_CHECKING:
 
 
 def check_engines(
-    run: Execution, search: Search, only: str = "", repository: RepositoryRequest | None = None
+    run: Execution,
+    search: Search,
+    only: str = "",
+    repository: RepositoryRequest | None = None,
+    *,
+    is_given: bool = False,
 ) -> Iterator[tuple[ClusterRef | None, Check]]:
     """Check the privileges for each engine, then let it check its clusters, or the cluster named `only`.
 
-    Yields each check with its cluster, which is None if the check is not about a single cluster.
+    Yields each check with its cluster, which is None if the check is not about a single cluster. `is_given`
+    means that the caller checks `only` itself, so that no engine has to list it.
     """
     engines = [engine for _, engine in sorted(run.plugins.engines.items())]
     searched_engines = discovering_engines(run)
     clusters, unread = search.all(run, searched_engines)
     if only:
         clusters = [(engine, cluster) for engine, cluster in clusters if cluster.cluster.name == only]
-        if not clusters:
+        if not clusters and not is_given:
             text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
             yield None, Check("cluster", text, CheckStatus.PROBLEM, "hasteward get status -A")
 

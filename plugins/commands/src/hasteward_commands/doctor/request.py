@@ -68,7 +68,7 @@ class DoctorRequest:
     and its clusters.
 
     `repository` is None if none is configured, or the error if its settings are invalid. `options` are the
-    engines' own options, by engine. `clusters` are reached without Kubernetes. Of those in Kubernetes, `only`
+    engines' own options, by engine. `clusters` are checked without a search. Of those in Kubernetes, `only`
     names the one to check. `kubernetes` says whether it is needed; by default, if a namespace is given.
     If it is False, Kubernetes is not looked at.
     """
@@ -145,7 +145,7 @@ class DoctorRequest:
             yield _problem("protection", as_hasteward_error(error))
 
     def _check_hosts(self, run: Execution) -> Iterator[CheckData]:
-        """Check the clusters that are reached without Kubernetes, several at a time."""
+        """Check the clusters that need no search in Kubernetes, several at a time."""
         yield from (_problem("cluster", error) for error in self.unreachable)
 
         def ask(request: ClusterRequest) -> Sequence[Check]:
@@ -216,7 +216,8 @@ class DoctorRequest:
             )
             return
         search = Search(self.access, self.namespace, self.options)
-        checks = list(check_engines(run, search, self.only, _usable(self.repository)))
+        is_given = any(request.cluster.name == self.only for request in self.clusters)
+        checks = list(check_engines(run, search, self.only, _usable(self.repository), is_given=is_given))
         if not any(check.id == "rights" for _, check in checks):
             yield CheckData("rights", "skipped", "no installed engine takes backups", "")
         yield from (_check_data(check, cluster) for cluster, check in checks)

@@ -45,7 +45,8 @@ def _get_kept_work(inputs: Inputs) -> Work:
     from hasteward_commands.kept.text import listing
 
     cluster = inputs.selected_cluster()
-    return Work(KeptRequest(cluster), partial(listing, cluster=cluster))
+    can_undo = inputs.execution.engine(cluster).supports("put_back")
+    return Work(KeptRequest(cluster), partial(listing, cluster=cluster, can_undo=can_undo))
 
 
 def _discard_work(inputs: Inputs) -> Work:

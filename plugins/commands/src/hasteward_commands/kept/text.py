@@ -16,8 +16,17 @@ if TYPE_CHECKING:
     from hasteward_commands.kept.request import DiscardData, KeptListData, KeptRow
 
 
-def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
-    """Yield a table of the kept data, and the commands that remove it or resolve an unfinished restore."""
+def listing(
+    data: KeptListData, paint: Paint, *, cluster: ClusterRequest, can_undo: bool = True
+) -> Iterable[str]:
+    """Yield a table of the kept data, and the commands that remove it or resolve an unfinished restore.
+
+    An engine that cannot undo a restore has no pre-restore copies in the server.
+    """
+    if not data.kept and not can_undo:
+        yield "Restores have left nothing in the server. To list the pre-restore copies in the repository:"
+        yield "next: hasteward get backups --type recovered"
+        return
     if not data.kept:
         yield "There are no pre-restore copies."
         return
@@ -26,7 +35,8 @@ def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Ite
     for row in incomplete:
         yield paint.warn(f"The restore of {row.name} has not ended. Run it again, or if the data is whole:")
         yield f"next: {cluster.command('discard', '--mark', row.name)}"
-        if row.run:  # without the run's id, `undo` might undo a later restore of other data
+        # Without the run's id, `undo` might undo a later restore of other data.
+        if row.run and can_undo:
             yield "To undo that restore:"
             yield f"next: {cluster.command('undo', row.run)}"
     if len(incomplete) < len(data.kept):

@@ -50,7 +50,10 @@ def restore(
         yield from skipped.sql.splitlines()
     if data.take_over:
         yield f"This is a copy. If the original is gone for good, take its place: {data.take_over}"
-    if data.undo:
+    if data.undo.startswith("hasteward restore"):
+        yield "To bring back the replaced data:"
+        yield f"next: {data.undo}"
+    elif data.undo:
         yield f"Undo it: {data.undo}"
     if has_triage and not data.untriaged:
         yield f"Look at it: hasteward triage {flags(data.cluster)}"

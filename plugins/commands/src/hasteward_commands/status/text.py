@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 _HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS")
 _MEMBER_HEADER = ("HEALTHY", "PRIMARY")
-_SCHEDULE_HEADER = ("LAST BACKUP", "VERIFIED", "NEXT RUN")
+_SCHEDULE_HEADER = ("LAST BACKUP", "LAST TEST", "NEXT RUN")
 _WIDE_HEADER = ("POLICY", "MODE")
 #: the codes of the reasons that the fleet's table and the lines below it already show
 _SHOWN_BY_FLEET = {
@@ -226,7 +226,7 @@ def _member_cells(row: ClusterStatusData) -> tuple[str, str]:
 
 
 def _schedule_cells(row: ClusterStatusData, now: datetime, *, wide: bool) -> tuple[str, str, str]:
-    """Return the cells LAST BACKUP, VERIFIED and NEXT RUN."""
+    """Return the cells LAST BACKUP, LAST TEST and NEXT RUN."""
     policy = row.policy
     if policy is None:
         last_backup = _last_run_cell(row.last_backup, None, now, wide=wide)
