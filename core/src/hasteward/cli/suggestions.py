@@ -50,7 +50,8 @@ def complete_command(settings: Settings, command: str, *, confirm: bool = False)
     verb, _ = verb_of(words)
     if words[0] != "hasteward" or not verb:
         return command
-    present = {word.partition("=")[0] for word in words}
+    # Without the empty value of ``--via ''``, which would match every setting that has no short flag.
+    present = {word.partition("=")[0] for word in words} - {""}
     suggested = installed()[verb].form_with(present)
     inherited = _inherited_settings(settings, suggested, words)
     added: list[str] = []
