@@ -280,7 +280,7 @@ class Inputs:
             if for_any_command and len(setting.verbs) == 1:
                 continue  # other commands would reject it
             is_wanted = setting.engine or setting.name in {*_CLUSTER_ACCESS, *also}
-            if is_wanted and given.origin.is_particular and not setting.secret:
+            if is_wanted and given.origin.is_particular and setting.has_flag and not setting.secret:
                 words += suggested_flags(given, self.settings)
         return tuple(words)
 

@@ -57,7 +57,8 @@ def complete_command(settings: Settings, command: str, *, confirm: bool = False)
     added: list[str] = []
     for given in settings.all():
         setting = given.setting
-        if setting.secret or not given.origin.is_particular or {setting.flag, setting.short} & present:
+        can_be_repeated = setting.has_flag and not setting.secret
+        if not can_be_repeated or not given.origin.is_particular or {setting.flag, setting.short} & present:
             continue
         if setting.engine:
             is_needed = suggested.about_cluster and (not setting.verbs or verb in setting.verbs)
