@@ -7,11 +7,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from hasteward_ledger.cluster import BACKUPS, HALTED, LEDGERS, halted
+from hasteward_ledger.dump import END
+
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, PodRef
 from hasteward.testing import HEALTHY, FakeKubernetes, Result, VirtualClock, World
-from hasteward_ledger.cluster import BACKUPS, HALTED, LEDGERS, halted
-from hasteward_ledger.dump import END
 
 CLUSTER = ClusterRef("ledger", "db", "shop")
 TOKEN = "t0ken"

@@ -6,6 +6,8 @@ from types import MappingProxyType
 
 import pytest
 import shop
+from hasteward_ledger.books import main, tidy
+from hasteward_ledger.plugin import plugin
 
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.repair import RepairRequest
@@ -20,8 +22,6 @@ from hasteward.testing import (
     StreamFault,
     World,
 )
-from hasteward_ledger.books import main, tidy
-from hasteward_ledger.plugin import plugin
 
 GIVEN_UP = RepairRequest(instance=2, force=True)
 
