@@ -11,6 +11,9 @@ from pkgutil import resolve_name
 
 import pytest
 
+from hasteward import testing
+from hasteward.deprecated import NameFinder
+
 ROOT = Path(__file__).parents[2]
 TABLES = [*ROOT.glob("*/src/*/deprecated.py"), *ROOT.glob("engines/*/src/*/deprecated.py")]
 PACKAGES = {file.parent.name: file.parent for file in sorted(TABLES)}
@@ -73,6 +76,10 @@ def test_an_old_name_works_as_the_first_import_of_a_program(old: str, new: str) 
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
 
     assert (done.stdout, done.stderr) == ("True\n", "")
+
+
+def test_a_package_that_has_only_lost_modules_is_left_to_pytests_rewriting() -> None:
+    assert NameFinder().find_spec("hasteward.testing.conformance", testing.__path__) is None
 
 
 def test_a_name_that_never_existed_is_an_ordinary_error() -> None:

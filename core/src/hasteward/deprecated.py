@@ -149,12 +149,15 @@ class NameFinder:
 
     def find_spec(self, name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
         """Return the ordinary spec of such a module, with a loader that adds the ``__getattr__``."""
-        if name not in _new_names and name not in _new_modules and name not in _old_packages:
+        has_lost_names = name in _new_names or name in _new_modules
+        if not has_lost_names and name not in _old_packages:
             return None
         spec = PathFinder.find_spec(name, path)
         # Without a loader it is a folder that a move has left behind, with nothing but `__pycache__`.
         if spec is None or spec.loader is None:
             return None
+        if not has_lost_names and spec.submodule_search_locations is not None:
+            return None  # it is still a package, and another finder may want it, such as pytest's
         spec.loader.create_module = _module_with_old_names  # type: ignore[method-assign]  # one loader per module
         return spec
 
