@@ -21,6 +21,7 @@ class Diary(SimpleEngine):
     name = "diary"
     variables = (OptionSpec("diary", "?"), OptionSpec("diary_key", "?", secret=True, has_flag=False))
     dump_command = '[ -n "$DIARY_KEY" ]; cat "$DIARY"'
+    check_command = 'echo "$1" >"$DIARY.checked"; while [ -e "$DIARY.stuck" ]; do sleep 0.1; done'
     load_command = '''echo half >"$DIARY"
         while [ -e "$DIARY.slow" ]; do sleep 0.1; done
         if [ -e "$DIARY.broken" ]; then set -x; echo "$DIARY_KEY"; false; fi
@@ -63,6 +64,20 @@ def test_a_stopped_load_has_printed_a_way_back_that_works(office: Office, stop: 
     (way_back,) = re.findall("the way back: hasteward (.*)", printed)
     done = office(*shlex.split(way_back), "--yes")
     assert (done.returncode, days.read_text()) == (0, "changed"), done.stderr
+
+
+def test_a_stopped_check_leaves_no_dump_behind(office: Office) -> None:
+    checked = office.folder / "days.checked"
+    checked.touch()
+    (office.folder / "days.stuck").touch()
+
+    with office.start("verify", "-c", "days", "--config", str(office.file)) as verify:
+        until(checked.read_text, verify)
+        dump = Path(checked.read_text().strip())
+        assert dump.read_text() == "saved"
+        verify.terminate()
+
+    assert not dump.parent.exists()
 
 
 def test_a_secret_that_a_failed_load_prints_is_hidden(office: Office) -> None:

@@ -62,6 +62,7 @@ def test_each_guard_names_what_it_lacks(
     (check,) = (row for row in hasteward("doctor", bucket)["data"]["checks"] if row["name"] == "protection")
     assert (check["state"], cause in check["text"]) == ("problem", True)
     assert hasteward("init", "--if-missing", bucket)["data"]["accepted"]
+    assert hasteward("init", "--force", f"{bucket}-new")["errors"] == []
 
 
 @pytest.mark.long

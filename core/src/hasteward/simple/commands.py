@@ -94,13 +94,15 @@ def server_variables(engine: EngineDefinition, context: EngineContext) -> str:
             )
         if text:
             assignments.append(f"{variable}={without_passwords(text)}")
-    return " ".join(assignments)
+    return " ".join(assignments).replace("\n", ",")
 
 
 def _as_text(value: Value) -> str:
     """Return a list as lines, and a boolean as "1" or ""."""
     if isinstance(value, bool):
         return "1" if value else ""
+    if isinstance(value, float):
+        return f"{value:.15g}"  # 30, because the shell cannot calculate with 30.0
     return "\n".join(value) if isinstance(value, tuple) else str(value)
 
 

@@ -10,16 +10,19 @@ import hashlib
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
+    HastewardError,
     Refused,
     RunFailed,
 )
 from hasteward.domain.units import size
 from hasteward.kit.kubernetes.lease import annotate_lease, lease_annotation
 from hasteward.kit.processes.streaming import Captured, capture, download, upload
+from hasteward.kit.reading import short
 from hasteward.ports.context import (
     EngineContext,
     RestoreSource,
@@ -84,7 +87,8 @@ folder=$uploads/$1; shift
 create "$folder"
 {_RECEIVE}trap - EXIT
 """
-_ONLY_CHECK = rf"""folder=$(mktemp -d "${{uploads:?}}.XXXXXX") || exit 1
+_ONLY_CHECK = rf"""folder=${{uploads:?}}.$1; shift
+create "$folder"
 {_RECEIVE}"""
 _LOAD = r"""lock
 folder=$uploads/$1 file=$uploads/$1/$2; shift 2
@@ -92,6 +96,7 @@ folder=$uploads/$1 file=$uploads/$1/$2; shift 2
 trap 'rm -rf "$folder"' EXIT
 report "$file.log" "$@" "$file"
 """
+_REMOVE_CHECK = 'rm -rf "${uploads:?}.$1"'
 _REMOVE_UPLOAD = 'rm -rf "${uploads:?}/$1"'
 
 
@@ -231,7 +236,14 @@ class SimpleTarget:
 
     def only_check(self, source: RestoreSource, file: str, check: Script) -> CommandEnd:
         """Like `upload`, but the file is removed at once, also if this process is killed."""
-        return self._send(self._argv(REPORT + _ONLY_CHECK), source, file, check)
+        run = self.context.run.id
+        try:
+            return self._send(self._argv(REPORT + _ONLY_CHECK, run), source, file, check)
+        except (HastewardError, KeyboardInterrupt):
+            # A stream that we break off is killed before it can clean up.
+            with suppress(HastewardError):
+                capture(short(self.context), self.place, self._argv(_REMOVE_CHECK, run))
+            raise
 
     def _send(self, receiver: Sequence[str], source: RestoreSource, file: str, check: Script) -> CommandEnd:
         report = ""

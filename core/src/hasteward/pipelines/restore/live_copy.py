@@ -51,7 +51,7 @@ class LiveCopy:
         """Dump the cluster under the restore's lock, and return the id of the proven snapshot."""
         context = self.context
         context.check_lease()
-        context.reporter.emit(PhaseStarted("restore", "backing up the live data"))
+        context.reporter.emit(PhaseStarted("restore", "backing up the live data (--no-keep-old skips this)"))
         layout = self.engine.layout(context.options)
         tags = replace(
             base_tags(context, self.cluster, SnapshotType.RECOVERED, layout.format),

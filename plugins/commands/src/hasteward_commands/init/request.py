@@ -150,12 +150,15 @@ class InitRequest:
 
         A new repository would be written over it. The check works even if this machine never used it.
         """
+        force_command = command_for(self.repository.location, self.repository.words, "init", "--force")
         try:
             # Called only for its error: it raises if the plugin that inspects a bucket is unavailable.
             store_protections(run, self.repository, "looking for a deleted repository in the bucket")
-        except (HastewardError, ModuleNotFoundError):
+        except (HastewardError, ModuleNotFoundError) as error:
             # It is unknown whether a repository was deleted. That matters only if none exists now.
-            if not self._can_accept_existing(repository):
+            if not (self.if_missing and self._can_accept_existing(repository)):
+                if isinstance(error, HastewardError):
+                    error.add_hint(f"if no repository was ever deleted there: {force_command}")
                 raise
         was_deleted = provides(repository, traits.RecoverableRepository) and repository.way_back()
         if not was_deleted:
@@ -163,7 +166,6 @@ class InitRequest:
         try:
             repository.open()
         except RepositoryMissing as error:
-            force_command = command_for(self.repository.location, self.repository.words, "init", "--force")
             raise Refused(
                 f"the repository at {without_passwords(self.repository.location)} was deleted",
                 hint=f"{error.hint}; to abandon it and start a new repository: {force_command}",
