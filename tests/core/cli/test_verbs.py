@@ -139,9 +139,7 @@ def test_restore_passes_its_options_to_the_engine(cli: Any, there: tuple[str, ..
         "-i",
         "3",
         "--database",
-        "a",
-        "--database",
-        "b",
+        "box",
         "--no-keep-old",
         "-f",
         "-y",
@@ -150,7 +148,7 @@ def test_restore_passes_its_options_to_the_engine(cli: Any, there: tuple[str, ..
 
     assert done.code == 0, done.err
     options = cli.toy.given[-1]
-    assert (options.instance, options.databases) == (3, ("a", "b"))
+    assert (options.instance, options.databases) == (3, ("box",))
     assert (options.keep_old, options.force) == (False, True)
 
 

@@ -64,7 +64,7 @@ def test_no_diff_is_offered_with_the_backup_of_another_cluster(cli: Cli) -> None
 @pytest.mark.usefixtures("asked")
 def test_force_takes_the_rows_of_a_namesake_only_by_id(cli: Cli) -> None:
     @hookimpl
-    def restore(context: Any) -> RestoreOutcome:
+    def restore(context: Any, options: Any) -> RestoreOutcome:
         context.approve(Plan("replace the rows", (), gives_up=("table t",)))
         return RestoreOutcome(("t",))
 

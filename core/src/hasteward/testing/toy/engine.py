@@ -226,6 +226,10 @@ class ToyEngine(EngineSpec):
         place = _place(context, cluster)
         if options.rename:
             return _restore_beside(context, place, source, options)
+        # A subclass may list further databases in its catalog.
+        require_known(
+            [name for name in options.databases if name not in source.manifest.catalog.get("databases", ())]
+        )
         steps = (Step("load it beside", Reversal.REVERSIBLE), Step("swap it", Reversal.REVERSIBLE))
         restores = read_restores(context, place)
         run = context.run
