@@ -88,7 +88,7 @@ def test_status_tells_what_was_done_and_what_comes_next(shelf: Any) -> None:
     def cells(line: list[str]) -> list[str]:
         return [cell.strip() for cell in line if cell.strip()]
 
-    assert cells(header)[6:] == ["LAST BACKUP", "VERIFIED", "NEXT RUN", "REASON"]
+    assert cells(header)[6:] == ["LAST BACKUP", "LAST TEST", "NEXT RUN", "REASON"]
     # the clock says 03:04 on a Friday
     assert cells(old)[6:9] == ["9h, 2d (native)", "3d", "backup in 22h"]
     assert cells(new)[6:9] == ["-", "-", "backup in 22h"]
