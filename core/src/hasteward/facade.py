@@ -22,8 +22,7 @@ class Facade:
 
     def __init__(self, module: str, file: str) -> None:
         self._module = sys.modules[module]
-        # Without pathlib, whose import would slow down `hasteward --version`.
-        with open(f"{os.path.splitext(file)[0]}.pyi", encoding="utf-8") as stub:  # noqa: PTH122, PTH123
+        with open(f"{os.path.splitext(file)[0]}.pyi", encoding="utf-8") as stub:  # noqa: PTH122, PTH123 - pathlib is slow to import
             self._homes = {name: home for home, name in _EXPORT.findall(stub.read())}
 
     def names(self) -> list[str]:

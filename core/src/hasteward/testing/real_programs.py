@@ -38,7 +38,7 @@ class RealPrograms:
         del place
         if any(argument.startswith(STREAM_MARK) for argument in argv):
             return Result()  # the search for orphans: fakes leave none, and real processes are not theirs
-        host_argv = [argument.replace("/var/tmp ", f"{shlex.quote(str(self.folder))} ") for argument in argv]  # noqa: S108
+        host_argv = [argument.replace("/var/tmp ", f"{shlex.quote(str(self.folder))} ") for argument in argv]  # noqa: S108 - only text
         return _run(host_argv, stdin, {"PATH": os.environ["PATH"]}, self.folder)
 
 
