@@ -163,7 +163,7 @@ class WithDisk(Protocol):
 
     @property
     def disk(self) -> Disk | None:
-        """That directory."""
+        """The directory of a local repository; None for a remote repository."""
 
 
 def cluster_of(request: object) -> ClusterRequest | None:
