@@ -69,6 +69,7 @@ ADDED = {
     "RepositoryRequest.expected_ids": "only if the operator, whose image the Job has, has recorded an id",
     "RepositoryRequest.needed": "only with --manifest",
     "RestoreOptions.force_is_inherited": "for_an_older_job removes it",
+    "RestoreOptions.replace_table": "only with --replace-table",
     "RestoreOptions.skip_broken": "only with --skip-broken",
     "SnapshotFilter.required": "set in the Job",
     "SnapshotFilter.table": "set in the Job",

@@ -257,7 +257,7 @@ def restore_table(game: Game, pick: Pick) -> Command:
 
 def in_place(game: Game, table: str) -> Command:
     """For `invoices` this is refused as soon as there are newer postings."""
-    return Command(f"{_restore_table(game, table)} --force --yes", (f"shop/{table}",))
+    return Command(f"{_restore_table(game, table)} --replace-table --yes", (f"shop/{table}",))
 
 
 def after_drop_of(game: Game, table: str) -> Command:

@@ -96,7 +96,7 @@ class HastewardError(Exception):
         """Mark this error as the refusal to overwrite an existing table, and return it.
 
         Use it if the engine would replace the table with `RestoreOptions.may_replace_table`. Core replaces
-        the hint by the commands for ``diff --rows``, ``--as`` and ``--force``.
+        the hint by the commands for ``diff --rows``, ``--as`` and ``--replace-table``.
         """
         self.is_of_existing_table = True
         return self

@@ -303,7 +303,7 @@ class RestoreOptions:
     another cluster's; the target then MUST keep its passwords, and what its operator manages.
 
     `force_is_inherited` means that `force` comes from the environment or a configuration file. `skip_broken`
-    turns `may_skip` on, and overrides no gate.
+    turns `may_skip` on, and `replace_table` turns `may_replace_table` on. Neither overrides any other gate.
     """
 
     instance: int | None = None
@@ -317,6 +317,7 @@ class RestoreOptions:
     # not in the repr, from which the tokens of plans are made
     force_is_inherited: bool = field(default=False, repr=False)
     skip_broken: bool = field(default=False, repr=False)
+    replace_table: bool = field(default=False, repr=False)
 
     @property
     def explicit_force(self) -> bool:
@@ -338,7 +339,7 @@ class RestoreOptions:
         The plan MUST name the table in `Plan.gives_up`, and no other table may change. With `keep_old`, the
         live rows MUST be kept under the lock that replaces them.
         """
-        return bool(self.table) and not self.rename and self.explicit_force
+        return bool(self.table) and not self.rename and (self.replace_table or self.explicit_force)
 
     @property
     def original_is_gone(self) -> bool:

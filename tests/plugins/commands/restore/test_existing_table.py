@@ -38,18 +38,57 @@ def offered(cli: Cli, *flags: str) -> list[list[str]]:
 
 
 @pytest.mark.parametrize("moment", [(), ("--before", "2")])
-def test_diff_comes_first_and_force_last(
+def test_diff_comes_first_and_the_replacement_last(
     cli: Cli, asked: list[RestoreOptions], moment: tuple[str, ...]
 ) -> None:
     snapshot = cli("backup", *CLUSTER, *STORE, "--output", "json").data["snapshot"]
 
-    diff, copy, force = offered(cli, *moment, "--no-keep-old", "--parallel", "2", "--skip-broken")
+    diff, copy, replacement = offered(cli, *moment, "--no-keep-old", "--parallel", "2", "--skip-broken")
 
     assert sorted(diff) == sorted(["diff", "--rows", *CLUSTER, *STORE, *TABLE, *(moment or [snapshot[:8]])])
     cli(*copy)
-    cli(*force)
+    cli(*replacement)
     wishes = [(options.rename, options.may_replace_table) for options in asked]
     assert wishes == [("", False), ("t_before", False), ("", True)]
+    assert not any(options.force for options in asked)
+
+
+def test_the_flag_accepts_no_other_risk(cli: Cli, asked: list[RestoreOptions]) -> None:
+    cli("backup", *CLUSTER, *STORE)
+
+    cli("restore", *CLUSTER, *STORE, *TABLE, "--replace-table")
+    cli("restore", *CLUSTER, *STORE, *TABLE, "--force")
+
+    consents = [(options.may_replace_table, options.force, options.may_skip) for options in asked]
+    assert consents == [(True, False, False), (True, True, True)]
+
+
+def test_force_is_offered_if_the_engine_refuses_in_spite_of_the_flag(
+    cli: Cli, asked: list[RestoreOptions]
+) -> None:
+    cli("backup", *CLUSTER, *STORE)
+
+    diff, copy, replacement = offered(cli, "--replace-table")
+
+    assert "--replace-table" not in diff
+    cli(*copy)
+    cli(*replacement)
+    assert [(options.rename, options.force) for options in asked[1:]] == [("t_before", False), ("", True)]
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        (("--database", "box"), "--replace-table needs --table"),
+        ((*TABLE, "--as", "u"), "--replace-table and --as exclude each other"),
+        (TABLE, "restores a table only beside the live one"),
+    ],
+)
+def test_the_flag_needs_a_table_that_can_be_replaced(cli: Cli, flags: tuple[str, ...], message: str) -> None:
+    refusal = cli("restore", *CLUSTER, *STORE, *flags, "--replace-table")
+
+    assert refusal.code == ExitCode.INVALID
+    assert message in refusal.err
 
 
 @pytest.mark.usefixtures("asked")
@@ -62,7 +101,8 @@ def test_no_diff_is_offered_with_the_backup_of_another_cluster(cli: Cli) -> None
 
 
 @pytest.mark.usefixtures("asked")
-def test_force_takes_the_rows_of_a_namesake_only_by_id(cli: Cli) -> None:
+@pytest.mark.parametrize("consent", ["--replace-table", "--force"])
+def test_the_rows_of_a_namesake_are_taken_only_by_id(cli: Cli, consent: str) -> None:
     @hookimpl
     def restore(context: Any, options: Any) -> RestoreOutcome:
         context.approve(Plan("replace the rows", (), gives_up=("table t",)))
@@ -70,7 +110,7 @@ def test_force_takes_the_rows_of_a_namesake_only_by_id(cli: Cli) -> None:
 
     cli.toy.restore = restore
     snapshot = cli("backup", *CLUSTER, *STORE, "--output", "json").data["snapshot"]
-    forced = ("restore", *CLUSTER, *STORE, *TABLE, "--force", "--yes")
+    forced = ("restore", *CLUSTER, *STORE, *TABLE, consent, "--yes")
     assert cli(*forced).code == ExitCode.OK
     cli.machine.servers.identity = "another"
 

@@ -85,7 +85,7 @@ class TypedCommand:
         """
         current = self.session.settings
         secrets = (value.setting.name for value in current.all() if value.setting.secret)
-        removed = dict.fromkeys(("yes", "confirm", "force", "original_is_gone", *secrets))
+        removed = dict.fromkeys(("yes", "confirm", "force", "original_is_gone", "replace_table", *secrets))
         flags = removed | flags
         table = current.resolved("backups_path").table if "backups_path" in current else ""
         if table:

@@ -23,7 +23,7 @@ from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.recover.hints import suggesting_alternatives
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore import destination
-from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore, skip_marker
+from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, option_markers, restore
 from hasteward.pipelines.snapshots.catalog import snapshot_by_id
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
@@ -201,7 +201,7 @@ def _add_restore_steps(plan: Plan, options: RestoreOptions) -> Plan:
         plan,
         steps=(*plan.steps, *steps),
         notes=(*plan.notes, *notes),
-        about=(*plan.about, *skip_marker(options)),
+        about=(*plan.about, *option_markers(options)),
     )
 
 

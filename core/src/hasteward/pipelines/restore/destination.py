@@ -31,6 +31,7 @@ def required_features(options: RestoreOptions) -> dict[Feature, str]:
     """Return the engine features that these restore options need, each with the flag that asks for it."""
     asked = (
         (Feature.FROM_CLUSTER, "--from-cluster", options.from_cluster),
+        (Feature.TABLE, "--replace-table", options.replace_table),
         (Feature.TABLE, "--table", options.table),
         (Feature.RENAME, "--as", options.rename and not options.table),
     )
@@ -45,12 +46,28 @@ def require_consistent(options: RestoreOptions, *, dropped_tables: bool = False)
     if options.original_is_gone and options.only_adds:
         flag = "--table" if options.table else "--as"
         raise _conflict(f"what {flag} restores cannot take the original's place", "omit --original-is-gone")
+    if options.replace_table:
+        _require_table_to_replace(options, dropped_tables=dropped_tables)
     if options.table and not (options.rename or dropped_tables):
         raise _conflict("--table needs --as: a table is restored beside the live one", "add --as NEW_NAME")
     if options.only_adds:
         require_one_database("--table" if options.table else "--as", options.databases)
     if options.from_cluster and options.instance is not None:
         raise _conflict("--from-cluster and -i exclude each other", "omit -i")
+
+
+def _require_table_to_replace(options: RestoreOptions, *, dropped_tables: bool) -> None:
+    """Raise InvalidInput unless ``--replace-table`` is given for a table under its own name."""
+    if not options.table:
+        raise _conflict("--replace-table needs --table", "add --table NAME, or omit --replace-table")
+    if options.rename:
+        raise _conflict("--replace-table and --as exclude each other", "omit one of them")
+    if not dropped_tables:
+        raise InvalidInput(
+            "this engine restores a table only beside the live one",
+            hint="give --as NEW_NAME instead of --replace-table",
+            code="option.not_offered",
+        )
 
 
 def require_one_database(flag: str, databases: Sequence[str]) -> None:

@@ -21,13 +21,18 @@ def existing_table_hint(
     either the id `snapshot` or the flags `moment`.
     """
     source = moment or f"--snapshot {snapshot}"
+    consent = "--replace-table"
+    if options.replace_table:
+        # The engine has refused in spite of the flag, so it asks for `force` itself.
+        command = shlex.join(word for word in shlex.split(command) if word != consent)
+        consent = "--force"
     restore = f"{command} {source}"
     copy_name = options.table.rpartition(".")[2].strip('"') + "_before"
     lines = []
     if engine.supports("compare_rows") and not options.from_cluster:
         lines.append(f"to find the lost rows and keep later writes: {_as_diff(command)} {moment or snapshot}")
     lines.append(f"to restore a copy beside it: {restore} --as {shlex.quote(copy_name)}")
-    lines.append(f"to replace all its rows, later writes too: {restore} --force")
+    lines.append(f"to replace all its rows, later writes too: {restore} {consent}")
     return "\n".join(lines)
 
 

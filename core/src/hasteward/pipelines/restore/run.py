@@ -344,7 +344,7 @@ class _RestoreRun:
     def require_own_backup(self, chosen: SnapshotEntry) -> None:
         """Raise Refused if ``latest`` would replace a table with rows of another cluster of the same name.
 
-        Replacing a table always needs ``--force``, so the flag does not mean that the user accepts such rows.
+        ``--force`` may have been given only to replace the table, so it does not accept such rows.
         """
         if self.owner and not self.by_id:
             self.owner.require_own(chosen)
@@ -371,7 +371,7 @@ class _RestoreRun:
             notes.append(f"expected duration: {expected}, estimated from hasteward verify")
         # The identifiers keep the plan's token from confirming a restore into a recreated cluster.
         identifiers = describe(self.identity.identifiers) if self.identity else ""
-        about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *skip_marker(options))
+        about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *option_markers(options))
         return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
 
     def act(
@@ -415,12 +415,13 @@ class _RestoreRun:
             self.owner.record_origin(chosen.snapshot, self.request.lineage)
 
 
-def skip_marker(options: RestoreOptions) -> tuple[str, ...]:
-    """Return what ``--skip-broken`` adds to `Plan.about`, from which the confirmation token is computed.
+def option_markers(options: RestoreOptions) -> tuple[str, ...]:
+    """Return what the options that are not in the repr add to `Plan.about`, and so to the plan's token.
 
-    The token of an exact restore must not confirm a restore that skips objects.
+    For example, the token of an exact restore must not confirm a restore that skips objects.
     """
-    return ("skip-broken",) if options.skip_broken else ()
+    markers = {"skip-broken": options.skip_broken, "replace-table": options.replace_table}
+    return tuple(marker for marker, is_given in markers.items() if is_given)
 
 
 def _is_same_series(first: Snapshot, second: Snapshot) -> bool:

@@ -149,9 +149,7 @@ class SnapshotOwner:
         """
         unforced = latest([taken], [SnapshotFilter()], self.identity, force=False, origin=self.origin)
         if unforced is None or unforced.entry is None:
-            raise self._other_cluster_error(
-                taken.snapshot, "--force only says that the table is to be replaced"
-            )
+            raise self._other_cluster_error(taken.snapshot, "--force does not put its rows into a live table")
 
     def is_foreign(self, taken: Snapshot) -> bool:
         """Return whether the snapshot is known to be of another cluster."""

@@ -66,6 +66,11 @@ AS = per_run(
     "Restore the database or table under this new name. Nothing is replaced.",
     metavar="NAME",
 )
+REPLACE_TABLE = per_run(
+    "replace_table",
+    Kind.BOOLEAN,
+    "Replace all rows of the existing --table, later writes too. No safety check is overridden.",
+)
 KEEP_OLD = Setting(
     "keep_old",
     Kind.BOOLEAN,
@@ -114,6 +119,7 @@ _REPEATED = (
     FROM_CLUSTER,
     ORIGINAL_IS_GONE,
     TABLE,
+    REPLACE_TABLE,
     AS,
     KEEP_OLD,
     AS_SUPERUSER,
@@ -170,6 +176,7 @@ def _restore_options(inputs: Inputs, engine: str) -> RestoreOptions:
         from_cluster=ClusterRef.parse(source, engine) if source else None,
         force_is_inherited=settings.flag("force") and not inputs.typed("force"),
         skip_broken=settings.flag(SKIP_BROKEN.name),
+        replace_table=settings.flag(REPLACE_TABLE.name),
     )
 
 
@@ -219,6 +226,7 @@ COMMAND = Command(
         ORIGINAL_IS_GONE,
         *PART,
         TABLE,
+        REPLACE_TABLE,
         AS,
         KEEP_OLD,
         AS_SUPERUSER,
@@ -247,11 +255,11 @@ COMMAND = Command(
         " server.",
         "dry_run": "Check and print the plan, but change nothing.",
         "force": "Override the safety checks that allow it. The flag, unlike the variable, also implies"
-        " --skip-broken and lets --table replace the rows of an existing table.",
+        " --skip-broken and --replace-table.",
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server.",
         "table": f"{TABLE.help} Without --as, a dropped table comes back with its keys, indexes, triggers"
-        " and grants; one that still exists needs --force.",
+        " and grants; one that still exists needs --replace-table.",
     },
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward_commands.restore.request:RestoreData",

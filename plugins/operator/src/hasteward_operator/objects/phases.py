@@ -309,6 +309,8 @@ def _hints(outcome: Outcome) -> Iterator[str]:
                 yield f"{forced[1]}: a DatabaseRestore with `snapshot: {forced[2]}` and `skipBroken: true`"
             else:
                 yield f"on the command line: {line}"
+        elif line.endswith(" --replace-table"):
+            yield f"on the command line: {line}"
         elif is_recovery_error and re.search(r"(^| )--\w", line) and "kubectl" not in line:
             yield f"on the command line: {line}"
         elif is_veto or is_recovery_error:

@@ -141,6 +141,8 @@ def test_other_values_stay_in_doubt_in_the_recovered_snapshot() -> None:
 
         (recovered,) = site.tool.json("get", "backups", "--type", "recovered")["backups"]
         again = ("--snapshot", recovered["id"], "--database", "a", "--as", "c")
+        replacing = ("--snapshot", recovered["id"], "--database", "a", "--table", "bills", "--replace-table")
+        assert named(site.refusal(*replacing)) == {"a.bills"}
         site.tool.environment["HASTEWARD_FORCE"] = "true"
         assert named(site.refusal(*again)) == {"a.clients", "a.bills"}
         assert "filled u by UUID()" in site.said("restore", *again, "--force", "--yes")

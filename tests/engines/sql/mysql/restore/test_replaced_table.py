@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""`restore --table --force` replaces the rows of a table that exists, and changes nothing else."""
+"""`restore --replace-table` replaces the rows of a table that exists, and changes nothing else."""
 
 from __future__ import annotations
 
@@ -450,8 +450,8 @@ def test_it_goes_back_to_a_moment_and_a_later_recovery_replays_that(log_format: 
         site.sql(ACCIDENT)
         asked = ("restore", "--database", "s", "--table", "orders", "--at", at)
         assert "diff --rows" in site.said(*asked, status=3)
-        (token,) = set(re.findall(r"--confirm (\w+)", site.said(*asked, "--force", "--dry-run")))
-        site.said(*asked, "--force", "--confirm", token)
+        (token,) = set(re.findall(r"--confirm (\w+)", site.said(*asked, "--replace-table", "--dry-run")))
+        site.said(*asked, "--replace-table", "--confirm", token)
         assert rows(site.server) == good
         assert "table s.orders" in site.said("get", "kept")
         site.said("undo", "--yes")

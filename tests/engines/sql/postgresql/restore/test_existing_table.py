@@ -1,4 +1,4 @@
-"""``restore --table --force`` replaces the rows of a table that exists, and changes nothing else."""
+"""``restore --replace-table`` replaces the rows of a table that exists, and changes nothing else."""
 
 # ruff: noqa: S608 - names of ours
 
@@ -88,7 +88,7 @@ class Shop:
         self.steward.backup(databases=("shop",), **options)
 
     def restore(self, table: str = "customers", **options: Any) -> RestoreOutcome:
-        return self.steward.restore("shop", table=table, force=True, **options).outcome
+        return self.steward.restore("shop", table=table, replace_table=True, **options).outcome
 
     def names(self) -> str:
         return self.sql("SELECT string_agg(name, ',' ORDER BY id) FROM customers")
@@ -176,14 +176,15 @@ def test_only_its_rows_change_and_an_undo_keeps_later_writes(shop: Shop, user: s
     assert shop.sql(OURS) == ""
 
 
-def test_it_needs_a_typed_force_and_a_backup_of_the_rows(shop: Shop) -> None:
+def test_it_needs_its_flag_and_a_backup_of_the_rows(shop: Shop) -> None:
     shop.backup(exclude_table_data=("orders",))
 
     with pytest.raises(Refused) as caught:
-        shop.restore(force_is_inherited=True)
+        shop.steward.restore("shop", table="customers", force=True, force_is_inherited=True)
 
     assert caught.value.code == "restore.name_taken"
-    assert re.findall(r"diff --rows|--as|--force", caught.value.hint) == ["diff --rows", "--as", "--force"]
+    offers = re.findall(r"diff --rows|--as|--force|--replace-table", caught.value.hint)
+    assert offers == ["diff --rows", "--as", "--replace-table"]
     with pytest.raises(HastewardError, match=r"rows of (public\.)?orders"):
         shop.restore("orders")
 

@@ -51,8 +51,8 @@ def plan_restore(context: EngineContext, server: Server, item: RestoreItem, *, k
 def _require_primary(context: EngineContext, server: Server) -> list[str]:
     """Raise Refused unless the server is a primary. A writable replica with replicas only gets a plan note.
 
-    --force does not override this check: every replacement of rows needs --force, so the flag does not show
-    that the user means to write to a replica.
+    --force does not override this check: the flag may have been given only to replace the rows, and does not
+    show that the user means to write to a replica.
     """
     try:
         check_primary(context, server, force=False, grouped=server.galera)

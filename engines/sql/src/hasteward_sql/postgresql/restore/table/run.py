@@ -249,8 +249,9 @@ def plan_replacement(
         return None
     if not options.may_replace_table:
         raise Refused(
-            f"database {database} has {name} already, and only --force on the command line replaces its rows",
-            hint="hasteward diff --rows finds lost rows; --as NAME restores a copy; --force replaces them",
+            f"database {database} has {name} already, and only --replace-table replaces its rows",
+            hint="hasteward diff --rows finds lost rows; --as NAME restores a copy;"
+            " --replace-table replaces the rows",
             code="restore.name_taken",
         ).of_existing_table()
     return RowReplacement.planned(context, login, existing, keep=options.keep_old)

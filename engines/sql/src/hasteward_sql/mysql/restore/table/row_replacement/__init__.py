@@ -1,4 +1,4 @@
-"""Replaces the rows of a table that still exists, for ``restore --table --force`` and its undo.
+"""Replaces the rows of a table that still exists, for ``restore --replace-table`` and its undo.
 
 A RENAME would take the foreign keys of other tables along. So the table stays, and one transaction copies its
 rows into a kept schema, deletes them without cascades, and inserts the other rows. Triggers cannot be
