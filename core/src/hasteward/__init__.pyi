@@ -119,6 +119,7 @@ from .kit.processes.sections import require_end as require_end
 from .streams.proof import TAIL_BYTES as TAIL_BYTES
 from .domain.snapshots.manifest import Section as Section
 from .domain.snapshots.manifest import Manifest as Manifest
+from .domain.snapshots.branch import BranchPosition as BranchPosition
 from .domain.snapshots.identity import Identity as Identity
 from .ports.context import TreeSink as TreeSink
 from .ports.context import NativeOutcome as NativeOutcome

@@ -192,7 +192,8 @@ class EngineSpec(PluginSpec):
         repository. Core stores the identifiers with every snapshot, and `latest` then means the newest
         snapshot of this cluster. An identifier MUST be the same on every member, MUST NOT change as long as
         the data exists, and MUST NOT occur in another cluster. Return two kinds if you can: one that matches
-        is enough.
+        is enough. If the history can fork at a failover, also return the server's `BranchPosition`, so that
+        the backups of an old primary cannot displace those of the new one.
 
         MUST NOT change anything or need more privileges than `dump` and `restore`. Leave out identifiers that
         cannot be read. If the server does not answer, `data` MUST be Unread, never Known(False). Data that an

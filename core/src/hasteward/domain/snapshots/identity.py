@@ -13,6 +13,7 @@ from enum import StrEnum
 from urllib.parse import parse_qsl, urlencode
 
 from hasteward.domain.reading import Known, Reading, Unread
+from hasteward.domain.snapshots.branch import BranchPosition
 
 _NOT_REPORTED: Reading[bool] = Unread("the engine does not report it")
 
@@ -23,11 +24,12 @@ class Identity:
 
     `identifiers` maps kinds in words with hyphens (``system-identifier``) to values; none is a secret, and no
     other cluster has the same value. `data` is whether the server holds user data; it is Unread if the server
-    could not be asked.
+    could not be asked. `branch` is None if the database has no branches, or if the server does not tell.
     """
 
     identifiers: Mapping[str, str] = field(default_factory=dict)
     data: Reading[bool] = _NOT_REPORTED
+    branch: BranchPosition | None = None
 
     @property
     def empty(self) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hasteward import ClusterRef, EngineContext, HastewardError, Identity, Unread, short
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.login import login_of
@@ -31,5 +33,5 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
         except HastewardError as error:
             failures.append(f"{member}: {error.message}")
             continue
-        return Identity(object_identifiers | dict(server_identity.identifiers), server_identity.data)
+        return replace(server_identity, identifiers=object_identifiers | dict(server_identity.identifiers))
     return Identity(object_identifiers, Unread("; ".join(failures) or "no server runs"))

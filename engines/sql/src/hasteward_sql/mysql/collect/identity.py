@@ -3,9 +3,10 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, Identity, attempt, capture
+from hasteward import BranchPosition, EngineContext, Identity, attempt, capture
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.branch import mariadb_branch, mysql_branch
 from hasteward_sql.mysql.facts.quoting import batches, qualified
 
 SERVER = "server-uuid"
@@ -15,13 +16,32 @@ ARIA = "aria-uuid"
 _READ_ARIA_UUID = """[ -z "$4" ] || { [ "$4" -ef "$2" ] && [ "$3" = "$(exec uname -n)" ]; } || exit 0
 f=$1/aria_log_control; [ -r "$f" ] || exit 0; od -An -v -tx1 -j4 -N16 "$f" """
 _UUID_DIGITS = 32
+_MARIADB_GTIDS = ("gtid_current_pos", "gtid_binlog_state", "gtid_slave_pos", "log_slave_updates")
 
 
 def read_identity(context: EngineContext, server: Server) -> Identity:
-    """Return the UUID that identifies the server, and whether the server holds user data."""
+    """Return the UUID that identifies the server, its branch, and whether it holds user data."""
     identifiers = read_identifiers(context, server)
-    return Identity(
-        identifiers, attempt(f"the tables in {server.where}", lambda: holds_data(context, server))
+    has_data = attempt(f"the tables in {server.where}", lambda: holds_data(context, server))
+    return Identity(identifiers, has_data, read_branch(context, server))
+
+
+def read_branch(context: EngineContext, server: Server) -> BranchPosition | None:
+    """Return the server's branch, or None if it has no GTIDs.
+
+    A Galera member has none either: its GTIDs need not agree with those of the other members.
+    """
+    if server.galera:
+        return None
+    if server.flavour is Flavour.MYSQL:
+        ((executed,),) = server.rows(context, f"SELECT {as_hex('@@GLOBAL.gtid_executed')}")
+        return mysql_branch(executed or "")
+    (row,) = server.rows(
+        context, "SELECT " + ", ".join(as_hex(f"@@GLOBAL.{name}") for name in _MARIADB_GTIDS)
+    )
+    current, logged, replicated, logs_replicated = (value or "" for value in row)
+    return mariadb_branch(
+        current=current, logged=logged, replicated=replicated, logs_replicated=logs_replicated in {"1", "ON"}
     )
 
 

@@ -1,0 +1,29 @@
+"""The branch of a PostgreSQL server, from its timeline and the timeline's history file."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward import BranchPosition
+
+#: how many earlier timelines are recorded; the branch is a tag of every backup
+_MAX_PAST = 20
+#: "1\t0/3000148\tno recovery target specified": timeline 1 was left at 0/3000148
+_HISTORY_LINE = re.compile(r"^(\d+)\s+([0-9A-F]+)/([0-9A-F]+)", re.MULTILINE)
+
+
+def branch_of(system_id: str, *, timeline: int, lsn: int, history_file: str | None) -> BranchPosition:
+    """Return the branch of a server that has reached `lsn` on `timeline`.
+
+    `history_file` is None if it cannot be read, which needs a superuser. Every lower timeline may then be an
+    ancestor, up to `lsn`.
+    """
+    if history_file is None:
+        ends = dict.fromkeys(range(1, timeline), lsn)
+    else:
+        ends = {
+            int(number): int(high, 16) << 32 | int(low, 16)
+            for number, high, low in _HISTORY_LINE.findall(history_file)
+        }
+    past = {f"timeline {number}": ends[number] for number in sorted(ends)[-_MAX_PAST:]}
+    return BranchPosition(system_id, {f"timeline {timeline}": lsn}, past)
