@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, SAVED_WITH_GAP, SHRUNK, BackupGap
 from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
     AbandonedScratch,
@@ -391,6 +391,8 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
         if gap.accepted:
             continue
         hint = f"{gap.hint}\n{accept_hint}" if gap.hint else accept_hint
+        if gap.code == FORKED and not fact.accept:
+            hint = gap.hint  # It offers both branches, and the newest backup may be the stale one.
         yield Reason(
             about=GAP,
             repository=fact.repository,
@@ -408,6 +410,8 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
 def _gap_summary(gap: BackupGap) -> str:
     if gap.code == SHRUNK:
         return f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
+    if gap.code == FORKED:
+        return "backups of two branches"
     if gap.code == VANISHED:
         return "backups have vanished"
     if gap.lost and gap.subject:

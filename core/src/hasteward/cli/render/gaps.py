@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment
-from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, SHRUNK, BackupGap
 
 
 def _scope_flags(gap: BackupGap) -> str:
@@ -28,6 +28,8 @@ def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
     `flags` name the cluster in the suggested commands.
     """
     yield from indented_hint(gap.hint)
+    if gap.code == FORKED:
+        return  # No backup closes this gap, and its hint has the commands for both branches.
     if gap.last_without_time:
         good = gap.last_without[:8]
         yield f"  the last backup without it is {good} of {moment(gap.last_without_time)}; a prune keeps it"

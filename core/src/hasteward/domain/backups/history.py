@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from datetime import datetime
 
-from hasteward.domain.snapshots.gaps import NOT_COMPARED, BackupGap
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.gaps import FORKED, NOT_COMPARED, BackupGap
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, on_branch
 from hasteward.domain.snapshots.series import lineages, source_of
 
 
@@ -83,9 +83,21 @@ def last_compared(series: Sequence[SnapshotEntry]) -> SnapshotEntry:
 def current_gaps(series: Sequence[SnapshotEntry]) -> tuple[BackupGap, ...]:
     """Return the gaps that no backup of the series has closed, without duplicates.
 
-    These are the gaps of the newest backup, and of the newest backup that was checked for gaps.
+    These are the gaps of the newest backup, and of the newest backup that was checked for gaps. After a
+    fork, that holds for each branch: a backup of the old primary closes no gap of the new one.
     """
-    return tuple(dict.fromkeys((*series[0].gaps, *last_compared(series).gaps)))
+    gaps: dict[Hashable, BackupGap] = {}
+    for backups in _by_branch(series):
+        for gap in (*backups[0].gaps, *last_compared(backups).gaps):
+            # Each branch has a gap that names the other, and one of these tells the story.
+            gaps.setdefault(FORKED if gap.code == FORKED else gap, gap)
+    return tuple(gaps.values())
+
+
+def _by_branch(series: Sequence[SnapshotEntry]) -> list[Sequence[SnapshotEntry]]:
+    """Return the backups of each branch that was not given up, each with those from before the fork."""
+    rivals = {entry.fork.id: entry.fork for entry in series if entry.fork and not entry.fork.given_up}
+    return [on_branch(series, fork) for fork in rivals.values()] or [on_branch(series, None) or series]
 
 
 def open_gaps(entries: Sequence[SnapshotEntry]) -> list[BackupGap]:

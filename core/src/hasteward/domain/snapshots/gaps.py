@@ -25,6 +25,8 @@ INCOMPLETE = "backup.incomplete"
 NOT_COMPARED = "backup.not_compared"
 #: gap code: a summary of the remaining gaps, if there are too many to name
 MORE_GAPS = "backup.more_gaps"
+#: gap code: another branch of the cluster has backups too; see `domain.snapshots.forks`
+FORKED = "backup.forked"
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
 #: the tag of a backup without gaps; backups of older releases have no tag
@@ -178,6 +180,15 @@ def _decode_tag(tag: str) -> tuple[StoredGap, ...]:
 def accepted_ids(snapshots: Iterable[Snapshot]) -> frozenset[str]:
     """Return the ids of the gaps that a person has accepted, from the ``accepted`` records."""
     return split_ids(record.tags.settles for record in snapshots if record.tags.type == SnapshotType.ACCEPTED)
+
+
+def acceptance_times(snapshots: Iterable[Snapshot]) -> dict[str, datetime]:
+    """Return when each gap was last accepted, by its id."""
+    records = (record for record in snapshots if record.tags.type == SnapshotType.ACCEPTED)
+    times: dict[str, datetime] = {}
+    for record in sorted(records, key=lambda record: record.time):
+        times |= dict.fromkeys(accepted_ids([record]), record.time)
+    return times
 
 
 def split_ids(texts: Iterable[str]) -> frozenset[str]:

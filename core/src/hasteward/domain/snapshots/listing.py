@@ -17,7 +17,15 @@ from datetime import datetime
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots import damage as records
 from hasteward.domain.snapshots import order, series
-from hasteward.domain.snapshots.gaps import NO_GAPS, BackupGap, StoredGap, accepted_ids, stored_gaps
+from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches
+from hasteward.domain.snapshots.gaps import (
+    NO_GAPS,
+    BackupGap,
+    StoredGap,
+    acceptance_times,
+    accepted_ids,
+    stored_gaps,
+)
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -38,6 +46,8 @@ __all__ = [
     "entries",
     "manifest_path",
     "newest_proven",
+    "on_branch",
+    "proven_backups",
 ]  # fmt: skip
 
 PROOF = "commit-1"
@@ -70,7 +80,8 @@ class SnapshotEntry:
     `predecessor` is set if the snapshot is of an empty or much smaller successor of another cluster, and is
     that cluster's last backup. `followers` is empty unless a backup with an earlier date was made after this
     one (see the module `order`). If `records_gaps` is False, an older release made the backup, and its gaps
-    are unknown. `pins` protect the backup from pruning after a loss of data.
+    are unknown. `pins` protect the backup from pruning after a loss of data. `fork` is set if the backup
+    is from after a fork, on a branch that has a rival or was given up.
     """
 
     snapshot: Snapshot
@@ -87,6 +98,7 @@ class SnapshotEntry:
     gaps: tuple[BackupGap, ...] = ()
     records_gaps: bool = False
     pins: tuple[Pin, ...] = ()
+    fork: ForkedBranch | None = None
 
     @property
     def position(self) -> order.Times:
@@ -163,8 +175,8 @@ def manifest_path(path: str) -> str:
 def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[SnapshotEntry]:
     """Turn a repository's raw listing into one entry for each data snapshot, newest first.
 
-    Each entry gets its manifest, verdict, known damage, pins and gaps. If `now` is given, a date in the
-    future does not make a backup the newest.
+    Each entry gets its manifest, verdict, known damage, pins, gaps and fork. If `now` is given, a date in
+    the future does not make a backup the newest.
     """
     manifests = {
         (snapshot.tags.run, snapshot.path): snapshot
@@ -185,7 +197,27 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
         listing = _with_pins(listing, pins)
     if gaps_by_manifest:
         listing = _with_gaps(listing, gaps_by_manifest, accepted)
+    if forks := forked_branches(proven_backups(listing), acceptance_times(snapshots)):
+        listing = [_with_fork(entry, forks.get(entry.snapshot.id)) for entry in listing]
     return listing
+
+
+def proven_backups(listing: Sequence[SnapshotEntry]) -> list[Snapshot]:
+    """Return the proven snapshots of the type ``backup``, oldest first. `listing` is newest first."""
+    return [
+        entry.snapshot
+        for entry in reversed(listing)
+        if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP
+    ]
+
+
+def _with_fork(entry: SnapshotEntry, fork: ForkedBranch | None) -> SnapshotEntry:
+    return replace(entry, fork=fork, gaps=(*entry.gaps, *fork.gaps)) if fork else entry
+
+
+def on_branch(listing: Iterable[SnapshotEntry], fork: ForkedBranch | None) -> list[SnapshotEntry]:
+    """Return the entries without those of other branches than `fork`. None is the undisputed branch."""
+    return [entry for entry in listing if entry.fork is None or (fork and entry.fork.id == fork.id)]
 
 
 def _data_entries(

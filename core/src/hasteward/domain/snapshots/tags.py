@@ -52,7 +52,7 @@ class SnapshotTags:
     `identity` holds the cluster's identifiers, encoded by `domain.snapshots.identity.to_tag`. For `selection`
     see `domain.snapshots.series`, for `zone` see `domain.zone`, and for `packs` and `settles` see
     `domain.snapshots.damage`. `incomplete` names the databases that a restore or a migration was changing,
-    encoded like a selection.
+    encoded like a selection. For `branch` see `domain.snapshots.branch`.
 
     `host` and `version` are the machine and the hasteward version that made a backup. `schedule` says when
     the next backups are due, in `zone`, and `schedule_name` is the job that makes them. See `text_tag` for
@@ -96,6 +96,7 @@ class SnapshotTags:
     databases: str = ""
     expires: str = ""
     pin: str = ""
+    branch: str = ""
 
     def pairs(self) -> list[str]:
         """Return the tags as ``key=value`` strings in a fixed order, leaving out empty values."""

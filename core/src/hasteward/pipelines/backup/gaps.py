@@ -16,6 +16,7 @@ from hasteward.domain.backups.sizes import TOTAL, sizes_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event, Gap, Warned
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import (
     INCOMPLETE,
     MORE_GAPS,
@@ -188,7 +189,10 @@ class BackupComparison:
         sizes = sizes_of(manifest)
         databases = databases_in(manifest.catalog)
         self._reported |= {(INCOMPLETE, name): incomplete_gap(name) for name in selection_of(incomplete)}
-        self.baseline = digest(sizes.fingerprint, *sorted(databases or ()))
+        # With the branch in the fingerprint, the first backup after a failover looks for a fork.
+        branch = BranchPosition.of(self._tags.branch)
+        branch_names = [branch.name] if branch else []
+        self.baseline = digest(sizes.fingerprint, *sorted(databases or ()), *branch_names)
         is_usual = known.usual_size is not None and not has_shrunk(manifest.size, known.usual_size)
         if is_usual and known.last in {"", self.baseline} and not self._reported:
             return
@@ -216,7 +220,9 @@ class BackupComparison:
         self.gaps = tuple(
             gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection) for gap in self.stored
         )
-        if self.stored:
+        if earlier.fork:
+            self.gaps += earlier.fork.gaps
+        if self.gaps:
             self.baseline = "gaps"  # Matches no fingerprint, so the next backup is compared too.
 
     def _paths_with_new_gap(self, paths: Collection[str]) -> set[str]:
@@ -265,7 +271,8 @@ class BackupComparison:
         Other commands and machines then see the acceptance too. A failure is only a warning.
         """
         unrecorded = set(self._known.accepted) - accepted_ids(self.seen)
-        ids = unrecorded & {gap.id for gap in self._earlier.open_gaps().values()}
+        open_ids = {gap.id for gap in self._earlier.open_gaps().values()}
+        ids = unrecorded & (open_ids | self._earlier.branch_ids)
         if ids:
             cluster = ClusterRef(self._tags.engine, self._tags.namespace, self._tags.cluster)
             try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
 
@@ -11,8 +12,17 @@ from hasteward.domain.backups.history import by_selection, last_compared, own_ba
 from hasteward.domain.backups.size_check import NOISE_BYTES
 from hasteward.domain.backups.sizes import Sizes, path_of, sizes_of
 from hasteward.domain.events import Gap
-from hasteward.domain.snapshots.gaps import StoredGap, accepted_ids, stored_gaps
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags, entries
+from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches
+from hasteward.domain.snapshots.gaps import FORKED, StoredGap, acceptance_times, accepted_ids, stored_gaps
+from hasteward.domain.snapshots.listing import (
+    Snapshot,
+    SnapshotEntry,
+    SnapshotFilter,
+    SnapshotTags,
+    entries,
+    on_branch,
+    proven_backups,
+)
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import EXCLUDED, inclusions, selection_of
@@ -22,6 +32,13 @@ from hasteward.pipelines.snapshots.manifests import ManifestReader
 _RECENT_MANIFESTS = 15
 #: the number of backups that are tried in search of a manifest that can be read
 MAX_MANIFEST_ATTEMPTS = 3
+
+
+def _without_fork_gaps(entry: SnapshotEntry, fork: ForkedBranch | None) -> SnapshotEntry:
+    """Return the entry on the branch `fork`, with only the gaps that its manifest has stored."""
+    if entry.fork is None and fork is None:
+        return entry
+    return replace(entry, fork=fork, gaps=tuple(gap for gap in entry.gaps if gap.code != FORKED))
 
 
 class EarlierBackups:
@@ -52,6 +69,14 @@ class EarlierBackups:
         self.accepted = {*accepted, *accepted_ids(listed)}
         wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
         proven = [entry for entry in entries(listed, time) if entry.proven and wanted.matches(entry.snapshot)]
+        new = Snapshot(id="", time=time, path=path, tags=tags, tree="")
+        given_up = acceptance_times(listed) | dict.fromkeys(accepted, time)
+        forks = forked_branches([*proven_backups(proven), new], given_up)
+        #: the new backup's branch, if it has a rival
+        self.fork = forks.get(new.id)
+        # A stale primary must not be compared with the real one, which would report or close its losses.
+        with_forks = (_without_fork_gaps(entry, forks.get(entry.snapshot.id)) for entry in proven)
+        proven = on_branch(with_forks, self.fork)
         own = own_backups(proven, tags.identity)
         self.whole_series = by_selection(own).get(tags.selection, [])
         #: the backups at the same path, including those of other clusters with the same name
@@ -60,6 +85,8 @@ class EarlierBackups:
         self.own = [entry for entry in own if was_compared(entry)]
         #: the backups of this cluster that have the same selection as the new backup
         self.series = [entry for entry in self.whole_series if was_compared(entry)]
+        #: the ids by which a person can give up a branch that has backups
+        self.branch_ids = {fork.id for fork in forks.values()}
         self._listed = {snapshot.id: snapshot for snapshot in listed}
         self._manifests = manifests
         # Reading a manifest starts restic, so only the recent ones and a sample of the rest may be read.

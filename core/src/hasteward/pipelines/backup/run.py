@@ -19,6 +19,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, SourceLost
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.reading import Unread, why_not
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.identity import to_tag
@@ -141,7 +142,10 @@ def backup(
     with guarded(context, lock=cluster) as leased:
         cluster_ids = identity.identifiers if identity else {}
         is_empty = identity is not None and identity.empty
-        result = save_dump(engine, leased, cluster, repository, options, identity=cluster_ids, empty=is_empty)
+        branch = identity.branch if identity else None
+        result = save_dump(
+            engine, leased, cluster, repository, options, identity=cluster_ids, empty=is_empty, branch=branch
+        )
     if identity and isinstance(identity.data, Unread) and not cluster_ids and not result.dry_run:
         text = f"the snapshot does not identify its cluster: {why_not(identity.data)}"
         context.reporter.emit(Warned("backup.unidentified", text))
@@ -170,12 +174,14 @@ def save_dump(
     *,
     identity: Mapping[str, str] | None = None,
     empty: bool = False,
+    branch: BranchPosition | None = None,
 ) -> BackupResult:
     """Let the engine dump the cluster, and save the dump as a proven snapshot.
 
     The caller is responsible for the Lease and for the approval of the plan. `identity` are the cluster's
-    identifiers, if the caller has read them already. `empty` means that the server holds no user data. If the
-    engine has chosen the member to dump, and that member leaves the cluster, the dump begins again.
+    identifiers, if the caller has read them already. `empty` means that the server holds no user data, and
+    `branch` is where it stands in its history. If the engine has chosen the member to dump, and that member
+    leaves the cluster, the dump begins again.
     """
     layout = engine.layout(context.options)
     selection = options.selection
@@ -186,6 +192,7 @@ def save_dump(
         identity=to_tag(read_identifiers(engine, context, cluster) if identity is None else identity),
         selection=layout.tag(selection),
         data=NO_DATA if empty else "",
+        branch=branch.tag if branch else "",
         host=text_tag(context.run.host),
         version=__version__,
         schedule=text_tag(options.schedule),

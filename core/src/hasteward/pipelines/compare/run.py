@@ -26,6 +26,7 @@ from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format
+from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.ports.context import DumpSink
@@ -111,14 +112,17 @@ class ComparisonRun:
         asked = self.asked
         references = references_of(history, asked)
         command = replace(asked, snapshots=()).command_line(self.command)
-        owner = None
+        live = None
         if asked.moment:
             self.require(Capability.RECOVER)
         if self._is_live(references):
             self.require(Capability.DUMP)
-            owner = live_owner(history, command, self.lineage) if references else None
+            live = read_identity(history.engine, history.context, history.cluster) if references else None
+        owner = live_owner(history, live, command, self.lineage)
+        branch = live.branch if live else None
         chosen = [
-            choose_side(history, reference, asked, owner=owner, command=command) for reference in references
+            choose_side(history, reference, asked, owner=owner, branch=branch, command=command)
+            for reference in references
         ]
         for entry in chosen:
             if is_capture(history.engine, entry):

@@ -8,15 +8,17 @@ from functools import partial
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Warned
-from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
+from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters, require_two_sides
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.destination import newest_unambiguous
+from hasteward.pipelines.snapshots.branches import branch_chooser, warnings_about_branch
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser, snapshot_by_id
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, member_of
 from hasteward.pipelines.snapshots.manifests import require_proven
-from hasteward.pipelines.snapshots.ownership import SnapshotOwner, describe_succession, identify
+from hasteward.pipelines.snapshots.ownership import SnapshotOwner, describe_succession, if_identifying
 from hasteward.ports.lineage import Lineage
 
 
@@ -54,13 +56,15 @@ def references_of(history: ClusterHistory, asked: CompareParameters) -> list[Sna
     return references
 
 
-def live_owner(history: ClusterHistory, command: str, lineage: Lineage) -> SnapshotOwner | None:
-    """Identify the live cluster, so that ``latest`` means its own backup and not one of the same name.
+def live_owner(
+    history: ClusterHistory, live: Identity | None, command: str, lineage: Lineage
+) -> SnapshotOwner | None:
+    """Return the `live` cluster as the owner, so that ``latest`` means its own backup and not a namesake's.
 
     Returns None if the engine cannot identify it. `lineage` knows the cluster that its data was restored
     from, whose backups count too. `command` is the user's command, for hints.
     """
-    identity = identify(history.engine, history.context, history.cluster)
+    identity = if_identifying(live)
     if identity is None:
         return None
     origin = lineage.origin(identity.identifiers)
@@ -73,13 +77,14 @@ def choose_side(
     asked: CompareParameters,
     *,
     owner: SnapshotOwner | None,
+    branch: BranchPosition | None,
     command: str,
 ) -> SnapshotEntry:
     """Return the proven dump or capture that `reference` means, as one side of a comparison.
 
     ``latest`` must not mean a backup of another cluster with the same name, whose rows would all seem to be
     missing. So `owner`, the identified live cluster, chooses; if it is None, the name must be unambiguous.
-    `command` is the user's command, for hints.
+    After a fork it is of the live server's `branch`. `command` is the user's command, for hints.
     """
     context = history.context
     chosen: LatestChooser = partial(owner.choose, context) if owner else partial(newest_unambiguous, command)
@@ -91,7 +96,7 @@ def choose_side(
         cluster=history.cluster,
         instance=reference.instance,
         selected=asked.selection,
-        chosen=chosen,
+        chosen=branch_chooser(branch, command, chosen),
         tell=context.reporter.emit,
         now=context.clock.now(),
         databases=asked.databases,
@@ -104,6 +109,8 @@ def choose_side(
         )
     if owner and not reference.is_latest:
         owner.warn_unless_own(context, entry.snapshot)
+    for warning in warnings_about_branch(entry.snapshot, branch):
+        context.reporter.emit(warning)
     return entry
 
 

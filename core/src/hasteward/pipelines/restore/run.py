@@ -18,6 +18,7 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Event, StepDone, Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
@@ -29,12 +30,18 @@ from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.restore.live_copy import LiveCopy
+from hasteward.pipelines.snapshots.branches import OTHER_BRANCH, branch_chooser, warnings_about_branch
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
 from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
-from hasteward.pipelines.snapshots.ownership import SnapshotOwner, describe_succession, identify
+from hasteward.pipelines.snapshots.ownership import (
+    SnapshotOwner,
+    describe_succession,
+    if_identifying,
+    read_identity,
+)
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, RestoreOutcome
@@ -101,7 +108,9 @@ def restore(
     # On a shared server, a copy made with --as belongs to this cluster, whatever the cluster selects.
     share = replace(context.share, claims=copies_database)
     context = replace(context, databases=tuple(name for name in named if name), share=share)
-    run = _RestoreRun(engine, context, cluster, repository, request, identify(engine, context, cluster))
+    identity = read_identity(engine, context, cluster)
+    branch = identity.branch if identity else None
+    run = _RestoreRun(engine, context, cluster, repository, request, if_identifying(identity), branch)
 
     # 1. choose
     chosen = run.choose()
@@ -154,9 +163,11 @@ class _RestoreRun:
     repository: Repository
     request: RestoreParameters
     identity: Identity | None
+    #: where the target stands in its history; None if it does not tell
+    branch: BranchPosition | None
     #: checks that a snapshot is of this cluster; None with ``--from-cluster``, or if there is no identity
     owner: SnapshotOwner | None = None
-    #: why ``latest`` is not the newest backup; whoever confirms a plan must see it, too
+    #: why the snapshot may not be the expected one; whoever confirms a plan must see it, too
     older: tuple[str, ...] = ()
 
     @property
@@ -188,7 +199,7 @@ class _RestoreRun:
 
         def report(event: Event) -> None:
             context.reporter.emit(event)
-            if isinstance(event, Warned) and event.code == OLDER_SNAPSHOT:
+            if isinstance(event, Warned) and event.code in {OLDER_SNAPSHOT, OTHER_BRANCH}:
                 self.older += (event.text,)
 
         entry = choose_dump(
@@ -199,7 +210,7 @@ class _RestoreRun:
             cluster=options.from_cluster or self.cluster,
             instance=options.instance,
             selected=request.selection,
-            chosen=chosen,
+            chosen=branch_chooser(self.branch, command, chosen),
             tell=report,
             now=context.clock.now(),
             databases=options.databases,
@@ -218,6 +229,9 @@ class _RestoreRun:
             self._check_size(entry)
         elif self.owner:
             self.owner.warn_unless_own(context, entry.snapshot)
+        if not options.from_cluster:
+            for warning in warnings_about_branch(entry.snapshot, self.branch):
+                report(warning)
         return entry
 
     def _check_size(self, entry: SnapshotEntry) -> None:

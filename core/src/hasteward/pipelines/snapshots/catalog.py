@@ -18,6 +18,7 @@ from hasteward.domain.snapshots.listing import (
     SnapshotType,
     entries,
     newest_proven,
+    on_branch,
 )
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
@@ -98,6 +99,7 @@ def find_snapshot(
     unflagged = [
         entry for entry in candidates if not incomplete_databases(entry.snapshot, wanted[0].selected)
     ]
+    unflagged = _without_given_up_branches(unflagged, wanted)
     best = _most_complete(unflagged, wanted)
     entry = chosen(best, wanted) if chosen else newest_proven(best, *wanted)
     if entry is None:
@@ -109,8 +111,10 @@ def find_snapshot(
             hint=hint,
             code="snapshot.none",
         )
+    # An older backup may take its place below, but never one of another branch.
+    unflagged = on_branch(unflagged, entry.fork)
     if entry.damaged:
-        entry = _fall_back_to_undamaged(entry, best, wanted, tell)
+        entry = _fall_back_to_undamaged(entry, on_branch(best, entry.fork), wanted, tell)
     # A database or table that was asked for by name may have been dropped before the newest backup.
     if wanted[0].required:
         entry = newest_with_required(
@@ -122,6 +126,14 @@ def find_snapshot(
     for warning in _warnings_about_latest(entry, matching, wanted[0].selected, now):
         tell(warning)
     return entry
+
+
+def _without_given_up_branches(
+    listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+) -> list[SnapshotEntry]:
+    """Return the backups without those of branches that were given up, unless nothing else is wanted."""
+    others = [entry for entry in listed if not (entry.fork and entry.fork.given_up)]
+    return others if newest_proven(others, *wanted) else list(listed)
 
 
 def _hint_if_unverified(listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> str:
@@ -211,13 +223,17 @@ def _warnings_about_latest(
 ) -> Iterator[Warned]:
     """Yield the reasons why `taken` may not be the snapshot that the user expects of ``latest``.
 
-    It may depend on damaged data, a newer backup may have been skipped as incomplete, or a wrong clock may
-    have confused the order of the `matching` backups.
+    It may depend on damaged data, another branch may have backups too, a newer backup may have been skipped
+    as incomplete, or a wrong clock may have confused the order of the `matching` backups.
     """
     snapshot = taken.snapshot
     if taken.suspect:
         text = f"snapshot {snapshot.short_id} is newer than damage that a check has found"
         yield Warned("repository.damaged", f"{text}, and may need the damaged data too")
+    if taken.fork and not taken.fork.given_up:
+        for gap in taken.fork.gaps:
+            text = f"{gap.text}; {snapshot.short_id} is of the first"
+            yield Warned("snapshot.forked", f"{text} (--snapshot {gap.last_without[:8]} selects the second)")
     newer = (entry.snapshot for entry in matching if entry.position >= taken.position)
     flagged = next((other for other in newer if incomplete_databases(other, selected)), None)
     if flagged:

@@ -25,7 +25,11 @@ def identify(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Ide
 
     If the attempt to read the identity has failed, its `data` is Unread.
     """
-    identity = read_identity(engine, context, cluster)
+    return if_identifying(read_identity(engine, context, cluster))
+
+
+def if_identifying(identity: Identity | None) -> Identity | None:
+    """Return the identity, or None if it was read and has no identifiers."""
     if identity and (identity.identifiers or isinstance(identity.data, Unread)):
         return identity
     return None

@@ -66,7 +66,8 @@ COMMAND = Command(
     "A gap is data that a backup lacks, such as a dropped database. After you accept a gap, backups no"
     " longer exit with status 5 because of it, and `prune` may delete the last backup that has the data. If"
     " the backup has shrunk, its new size counts as normal. A gap that closes and returns must be accepted"
-    " again. Without --backups-path, the command covers all configured repositories.",
+    " again. If two branches of the cluster have backups, --gap chooses between them. Without"
+    " --backups-path, the command covers all configured repositories.",
     settings=(NAME, NAMESPACE, ENGINE, GAP, DRY_RUN, YES, CONFIRM, *REPOSITORY),
     exit_codes={
         **STORE_CODES,

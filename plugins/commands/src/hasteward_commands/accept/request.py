@@ -14,7 +14,7 @@ from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, BackupGap
 from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import record_acceptance
@@ -95,6 +95,8 @@ class AcceptRequest:
                 errors[name] = repository
 
         cluster, gaps_by_repository = self._read_open_gaps(run, usable, errors)
+        if not self.ids:
+            gaps_by_repository = _without_forks(gaps_by_repository)
         names_with_gaps = [name for name, gaps in gaps_by_repository.items() if gaps]
         if names_with_gaps and _ask_approval(run, cluster, gaps_by_repository):
             for name in names_with_gaps:
@@ -164,6 +166,19 @@ class AcceptRequest:
         return cluster
 
 
+def _without_forks(gaps_by_repository: Mapping[str, list[BackupGap]]) -> dict[str, list[BackupGap]]:
+    """Return the gaps that may be accepted without being named. Raises Refused if only a fork is open.
+
+    The newest backup may be the old primary's, so accepting its gap unseen could give up the real branch.
+    """
+    others = {name: [gap for gap in gaps if gap.code != FORKED] for name, gaps in gaps_by_repository.items()}
+    if not any(others.values()):
+        for gaps in gaps_by_repository.values():
+            if gaps:
+                raise Refused(gaps[0].text, hint=gaps[0].hint, code="gap.forked")
+    return others
+
+
 def _ask_approval(
     run: Execution, cluster: ClusterRef, gaps_by_repository: Mapping[str, list[BackupGap]]
 ) -> bool:
@@ -181,9 +196,10 @@ def _ask_approval(
     plan = Plan(
         f"accept gaps of {cluster}",
         tuple(steps),
-        gives_up=tuple(dict.fromkeys(f"gap {gap.id} ({gap.text})" for _, gap in listed)),
+        gives_up=tuple(dict.fromkeys(_describe(gap) for _, gap in listed)),
         notes=tuple(
-            f"a prune may then remove {gap.last_without[:8]} from {name}, the last backup without {gap.id}"
+            f"a prune may then remove {gap.last_without[:8]} from {name}, the last backup "
+            + (f"of {gap.subject}" if gap.code == FORKED else f"without {gap.id}")
             for name, gap in listed
             if gap.last_without
         ),
@@ -197,6 +213,12 @@ def _ask_approval(
             code="gate.token",
         )
     return run.approve(plan)
+
+
+def _describe(gap: BackupGap) -> str:
+    if gap.code == FORKED:
+        return f"gap {gap.id} (gives up the commits that only {gap.subject} has)"
+    return f"gap {gap.id} ({gap.text})"
 
 
 @dataclass(frozen=True, slots=True)

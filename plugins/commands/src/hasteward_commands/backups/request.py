@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.output.document import Result
 from hasteward.app.output.gaps import GapData, gaps_data
 from hasteward.domain.backups.history import open_gaps
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.ports.request import RepositoryRequest
@@ -29,6 +30,7 @@ class SnapshotData(Result):
     that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another
     cluster, `predecessor` is the id of the last backup of that one. `incomplete` are the databases in it that
     a restore or a migration was changing. A recovered snapshot is dated by its last commit, and `expires`.
+    `branch` names the timeline or the GTIDs that the server was on, and is empty if that was not recorded.
     """
 
     id: str
@@ -53,6 +55,7 @@ class SnapshotData(Result):
     incomplete: tuple[str, ...] = ()
     gaps: tuple[GapData, ...] = ()
     expires: datetime | None = None
+    branch: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +121,7 @@ class BackupsRequest:
                 incomplete=entry.snapshot.incomplete,
                 gaps=gaps_data(entry.gaps),
                 expires=entry.snapshot.expires,
+                branch=position.name if (position := BranchPosition.of(entry.snapshot.tags.branch)) else "",
             )
             for entry in matching
         )

@@ -10,7 +10,7 @@ from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
+from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.units import counted, size
 
@@ -105,7 +105,10 @@ def _proof_cell(snapshot: SnapshotData, paint: Paint) -> str:
     if not snapshot.proven:
         return paint.warn("unproven")
     flaws = [f"incomplete: {', '.join(snapshot.incomplete)}"] if snapshot.incomplete else []
-    gaps = [gap for gap in snapshot.gaps if gap.code != INCOMPLETE]
+    if fork := next((gap for gap in snapshot.gaps if gap.code == FORKED), None):
+        label = "given up" if fork.accepted else "branch"
+        flaws.append(f"{label}: {truncate_text(snapshot.branch, 40)}")
+    gaps = [gap for gap in snapshot.gaps if gap.code not in {INCOMPLETE, FORKED}]
     for label, accepted in (("gap", False), ("accepted gap", True)):
         names = [_gap_name(gap) for gap in gaps if gap.accepted is accepted]
         if len(names) == 1:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 
 from hasteward.domain.snapshots.damage import open_records
+from hasteward.domain.snapshots.forks import branch_id
 from hasteward.domain.snapshots.gaps import accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotType, manifest_path
 from hasteward.domain.snapshots.pins import Pin, unexpired_pins
@@ -89,6 +90,7 @@ def _needless_acceptances(
         if (manifest.tags.run, manifest.path) in needed_manifests:
             cluster = f"{manifest.tags.engine}/{manifest.cluster}"
             gaps_by_cluster[cluster].update(gap.id for gap in stored_gaps(manifest))
+            gaps_by_cluster[cluster].add(branch_id(manifest))
     for record in snapshots:
         accepted = accepted_ids([record])
         cluster = record.tags.subject

@@ -13,6 +13,7 @@ have one. These rules are different:
 - A doubtful date and an incomplete database are flaws that cannot be ranked: the backup may still be the best
   one of another database, and the clock that is wrong may be ours. Such a backup displaces only backups
   that have the same flaws.
+- So does a backup from after a fork: no branch displaces another, until a person gives that one up.
 - The newest proven and the newest verified backup of a series are always kept.
 - So is the last backup without a gap, while the gap is open.
 - A pinned backup is kept until the period after the loss has passed.
@@ -61,6 +62,12 @@ class PruneDecision:
     reasons: tuple[str, ...]
 
 
+class _Branch(NamedTuple):
+    """A branch that has a rival or was given up."""
+
+    id: str
+
+
 class _DefectRank(NamedTuple):
     """The defects of a backup, the most serious first. A greater rank is a worse backup."""
 
@@ -88,8 +95,8 @@ class _BackupJob:
     entries: tuple[SnapshotEntry, ...]
     best: Snapshot
     rank: _DefectRank
-    #: the doubts about its date, and the names of its incomplete databases
-    flaws: frozenset[_DateDoubt | str]
+    #: the doubts about its date, its branch after a fork, and the names of its incomplete databases
+    flaws: frozenset[_DateDoubt | _Branch | str]
     #: the time in the zone of the backup
     local: datetime
 
@@ -184,11 +191,12 @@ def _group_into_jobs(backups: Sequence[SnapshotEntry], now: datetime) -> Iterato
     for entries in groups.values():
         best = min(entries, key=_rank)
         snapshot = best.snapshot
+        branches = [_Branch(best.fork.id)] if best.fork else []
         yield _BackupJob(
             entries=tuple(entries),
             best=snapshot,
             rank=_rank(best),
-            flaws=frozenset({*snapshot.incomplete, *doubts.get(snapshot.id, ())}),
+            flaws=frozenset({*snapshot.incomplete, *doubts.get(snapshot.id, ()), *branches}),
             local=snapshot.time.astimezone(zone.from_tag(snapshot.tags.zone)),
         )
 
