@@ -8,9 +8,9 @@ import shlex
 import shutil
 import sys
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,6 +28,24 @@ _WATCH_SECONDS = 3600.0
 _SCRIPT_SECONDS = 600.0
 #: the failures that the script detects, with the subjects of their notifications
 DEATHS = {"broken": "no backups are made", "stuck": "run has not ended for a day", "killed": "run was killed"}
+
+
+@dataclass(frozen=True, slots=True)
+class _Addresses:
+    """The values of `notify` and `ping_url`, which are secret."""
+
+    notify: Sequence[str] = field(repr=False)
+    ping: str = field(repr=False)
+
+    @classmethod
+    def of(cls, settings: Settings) -> _Addresses:
+        notify = settings.items("notify") if "notify" in settings else ()
+        ping = settings.text("ping_url") if "ping_url" in settings else ""
+        return cls(notify, ping)
+
+    @property
+    def digest(self) -> str:
+        return hashlib.sha256(ascii((self.notify, self.ping)).encode()).hexdigest()
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,20 +101,26 @@ class Alarm:
         Each becomes a file of curl options (a route), so that the script can notify without Python. For an
         invalid address, raise InvalidInput and keep the former routes.
         """
-        notify = settings.items("notify") if "notify" in settings else ()
-        ping = settings.text("ping_url") if "ping_url" in settings else ""
-        digest = hashlib.sha256(ascii((notify, ping)).encode()).hexdigest()
-        if digest == self._read("addresses"):
+        if self.has_addresses_of(settings):
             return
         from hasteward_hosts.alarm.routes import routes
 
-        wanted = routes(notify, ping)
+        addresses = _Addresses.of(settings)
+        wanted = routes(addresses.notify, addresses.ping)
         for name, text in wanted.items():
             self._write_if_changed(f"routes/{name}", text)
         for route in self.folder.glob("routes/*"):
             if route.name not in wanted:
                 route.unlink()
-        self._write_if_changed("addresses", digest)
+        self._write_if_changed("addresses", addresses.digest)
+
+    def has_addresses_of(self, settings: Settings) -> bool:
+        """Whether the alarm's addresses are those of `settings`."""
+        return _Addresses.of(settings).digest == self._read("addresses")
+
+    def has_routes(self) -> bool:
+        """Whether the alarm has an address to notify."""
+        return any(self.folder.glob("routes/*"))
 
     def set_jobs(self, titles: Mapping[str, str]) -> None:
         """Write the list of jobs in which the alarm script looks for killed or stuck runs.

@@ -16,9 +16,12 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared.output import is_quiet, is_verbose
 from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
+from hasteward_hosts.alarm.folder import Alarm
+from hasteward_hosts.jobs.config.missing_clusters import require_clusters
 from hasteward_hosts.jobs.config.skip_rules import has_taken_over
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.alarm import alarm_of, update_alarm
+from hasteward_hosts.jobs.reporting.configuration import blame_configuration, tells_anybody
 from hasteward_hosts.jobs.reporting.run_parts import host_parts, job_parts, remind, standing_keys
 from hasteward_hosts.jobs.request import JobsRequest, Shared
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
@@ -41,12 +44,7 @@ def work(inputs: Inputs) -> Work:
     only = [*settings.items("only"), *inputs.words("name")]
     run.asked_by = SCHEDULE if by_schedule else ""
     try:
-        file = Jobs(inputs)
-        if not file.names:
-            # Without jobs, `planned` raises. Let that notification also say which backups have stopped.
-            run.status_parts = partial(host_parts, inputs, file, is_idle=True)
-            run.standing = partial(standing_keys, file)
-        planned = file.planned(only)
+        file, planned = _read_jobs(inputs, only)
         if by_schedule and settings.flag("failed"):
             raise InvalidInput(
                 "--due and --failed exclude each other", hint="leave one of them out", code="setting.conflict"
@@ -71,14 +69,43 @@ def work(inputs: Inputs) -> Work:
     return work_on(inputs, file, planned, by_schedule=by_schedule)
 
 
+def _read_jobs(inputs: Inputs, only: Sequence[str]) -> tuple[Jobs, list[PlannedJob]]:
+    """Read the configuration file's jobs: those named in `only`, or all. Raises if the file is unusable."""
+    try:
+        file = Jobs(inputs)
+        if not file.names:
+            # Without jobs, `planned` raises. Let that notification also say which backups have stopped.
+            inputs.execution.status_parts = partial(host_parts, inputs, file, is_idle=True)
+            inputs.execution.standing = partial(standing_keys, file)
+        planned = file.planned(only)
+        if _has_lost_addresses(inputs.settings):
+            # The jobs would fail unheard. If the whole run fails, the alarm tells the former addresses.
+            require_clusters(file, planned)
+    except HastewardError:
+        if not only:
+            blame_configuration(inputs)
+        raise
+    return file, planned
+
+
+def _has_lost_addresses(settings: Settings) -> bool:
+    """Return whether the timer's alarm has addresses from this file, although the file now has none."""
+    if not settings.flag("due") or tells_anybody(settings):
+        return False
+    alarm = Alarm.own()
+    return alarm is not None and alarm.watches(settings.file.path) and alarm.has_routes()
+
+
 def _begin(inputs: Inputs) -> None:
     """Begin the run, which starts its hooks and observers.
 
     The timer's alarm is a watchdog for runs that fail without notifying anybody. It is informed that the
-    observers will report the end of this run.
+    observers will report the end of this run, unless the file has lost or changed their addresses: an emptied
+    file has no observers.
     """
     inputs.execution.begin()
-    if alarm := alarm_of(inputs.settings):
+    alarm = alarm_of(inputs.settings)
+    if alarm and alarm.has_addresses_of(inputs.settings):
         alarm.set_observed()
 
 

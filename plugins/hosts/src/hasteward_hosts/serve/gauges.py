@@ -19,6 +19,7 @@ from hasteward.scheduling.attention import attention_reasons, breaks_promise
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.evidence import job_evidence
 from hasteward_hosts.jobs.results import why_skipped
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, kind_of, next_time
@@ -127,6 +128,8 @@ class Gauges:
         for known in stored:
             is_current = known.subject not in changing
             facts[known.subject] += _repository_facts_to_publish(known.facts, is_reading_current=is_current)
+        if file.reload_error:
+            facts[""] += reload_evidence(file.reload_error).facts
         self._publish(facts, now)
 
     def _set_last_success(self, cluster: ClusterRef, entry: PlannedJob, time: datetime | None) -> None:

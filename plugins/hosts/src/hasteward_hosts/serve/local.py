@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
@@ -30,7 +30,9 @@ from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.ports.interruption import signal_name
 from hasteward.scheduling.http import Listener, metrics
 from hasteward_commands.backup.after_hook import run_pending_hooks
+from hasteward_hosts.jobs.config.missing_clusters import require_clusters
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.reporting.configuration import blame_configuration, tells_anybody
 from hasteward_hosts.jobs.reporting.run_parts import host_parts, remind
 from hasteward_hosts.jobs.request import Shared
 from hasteward_hosts.jobs.results import Job
@@ -63,6 +65,8 @@ class LocalRequest:
         service = _Service(self.settings, run)
         with ExitStack() as stack:
             stack.callback(service.stop)
+            with suppress(HastewardError):  # only `get status` looks for this mark
+                stack.enter_context(service.locks.service_held())
             if self.port is not None:
                 stack.callback(Listener(self.port, {"/metrics": metrics(service.gauges.registry)}).close)
             try:
@@ -98,11 +102,13 @@ class _Service:
         self._flags: dict[str, Any] = {
             flag.setting.name: flag.value for flag in passed_on if flag.origin is Origin.FLAG
         }
+        self._has_addresses = False
         self._load_file()
+        self.locks = JobLocks(run.world.host(), self._file.path)
         self.gauges = Gauges(run.clock)
         # Each `_step` replaces this limit with the setting `parallel`.
         scheduler = Scheduler(limit=1, clock=run.clock, on_queue_change=self.gauges.queue)
-        self._shared = Shared(scheduler, JobLocks(run.world.host(), self._file.path), self._job_ended)
+        self._shared = Shared(scheduler, self.locks, self._job_ended)
         self._runs: dict[threading.Thread, _ActiveRun] = {}
         self._reminder = threading.Thread()  # a placeholder until the first reminder; never started
 
@@ -136,7 +142,11 @@ class _Service:
             self._catalog.settings_of("run"), self._flags | {"output": "human"}, os.environ, known
         )
         file = Jobs(Inputs(settings, self._run))
-        self._planned = file.planned()  # first, because it can raise
+        planned = file.planned()
+        if self._has_addresses and not tells_anybody(settings):
+            require_clusters(file, planned)  # with the new file, the jobs would fail unheard
+        self._has_addresses = tells_anybody(settings)
+        self._planned = planned
         self._settings = settings
         self._file = file
 
@@ -155,6 +165,7 @@ class _Service:
 
                 def fail(session: Session) -> Work:
                     session.execution.status_parts = partial(host_parts, session, self._file, is_idle=False)
+                    blame_configuration(session)
                     session.execution.begin()
                     raise failure
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward_hosts.alarm.folder import DEATHS, Alarm
+from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.timer.schedulers import SystemScheduler, schedulers
 from hasteward_hosts.timer.units import TimerCall, installed_call
 
@@ -33,22 +34,27 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
     """Yield the problems of the timer that runs this configuration file, for ``get status``.
 
     If there is no such timer, report jobs that nothing has ever started. The repositories' `listings` can
-    show that something else starts them.
+    show that something else starts them. A timer whose file is gone is reported whichever file is used.
     """
     file = inputs.settings.file
-    if file.path is None:
-        return
     has_timer = False
     for scheduler in schedulers(inputs.environment()):
         with suppress(HastewardError):  # as for a user who may not use cron
             call = installed_call(scheduler.installed().values())
             if call is None:
                 continue
+            if _is_gone(call.config):
+                text = f"the timer's configuration file {call.config} does not exist"
+                yield _unusable_file("config.missing", text, "hasteward timer status")
+                continue
+            if file.path is None:
+                continue
             if os.path.realpath(call.config) != os.path.realpath(file.path):
                 _warn_of_other_file(inputs, call)
                 continue
             has_timer = True
-            if problem := problem_of(scheduler, call, with_jobs=False):
+            problem = problem_of(scheduler, call, with_jobs=False)
+            if problem and file.tables.get("jobs"):
                 text = problem[0]
                 command = "hasteward timer status"
                 summary = DEATHS.get(_recorded_failure(call), "timer does not work")
@@ -57,6 +63,31 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
         from hasteward_hosts.timer.unstarted_jobs import unstarted_evidence
 
         yield from unstarted_evidence(inputs, listings)
+    if file.path and not file.tables.get("jobs") and (has_timer or _is_served(inputs, file.path)):
+        scheduler_name = "the timer" if has_timer else "serve --local"
+        text = f"{file.path} has no jobs, but {scheduler_name} runs it"
+        yield _unusable_file("config.no_jobs", text, "hasteward config show")
+
+
+def _is_gone(path: str) -> bool:
+    """Return whether the file is known not to exist. A file that this user cannot see may be there."""
+    try:
+        Path(path).stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+    return False
+
+
+def _is_served(inputs: Inputs, file: Path) -> bool:
+    """Return whether ``serve --local`` is known to run the configuration `file`."""
+    with suppress(HastewardError):
+        return JobLocks(inputs.execution.world.host(), os.path.realpath(file)).is_served()
+    return False
+
+
+def _unusable_file(code: str, text: str, command: str) -> Evidence:
+    """Return the evidence that a scheduler finds no jobs in its configuration file."""
+    return Evidence("", (Obstacle("configuration", code, DEATHS["broken"], text, command),))
 
 
 def _warn_of_other_file(inputs: Inputs, call: TimerCall) -> None:
@@ -81,6 +112,9 @@ def problem_of(
     """
     if call and not os.access(call.argv[0], os.X_OK):
         return f"the timer's program {call.argv[0]} is gone", command_for("timer install", call)
+    if call and _is_gone(call.config):
+        remedy = "put it back; or, if the jobs have ended on purpose: hasteward timer remove"
+        return f"the timer's configuration file {call.config} does not exist", remedy
     if obstacle := scheduler.obstacle():
         return obstacle
     death = _recorded_failure(call)

@@ -22,6 +22,7 @@ from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 from hasteward_commands.fleet import rules
+from hasteward_hosts.jobs.config.missing_clusters import require_clusters
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory
 
@@ -123,6 +124,7 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
         file = Jobs(inputs)
         for planned in file.planned():
             try:
+                require_clusters(file, [planned])
                 scopes.append(_scope(file, planned, inputs))
             except HastewardError as error:
                 yield _cannot_run(f"job {planned.job.name}", error)

@@ -28,9 +28,10 @@ from hasteward_commands.status.request import StatusRequest
 from hasteward_commands.status.results import StatusData
 from hasteward_hosts.alarm.folder import DEATHS, Alarm
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.status_parts import UNREAD, StatusParts
 from hasteward_hosts.jobs.state.history import KILLED, JobHistory, next_time
-from hasteward_hosts.jobs.state.watch_state import WatchState, watch_key
+from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_digest, watch_key
 
 #: how long a reason waits for a job that is running or due; a first backup may take many hours
 _WAIT_FOR_JOBS = timedelta(days=1)
@@ -86,7 +87,8 @@ class HostWatch:
         else:
             parts += (replace(notice, scope=notice_scope) for notice in wording.notices())
         scopes = {*last_check.scopes, *(part.scope for part in parts)}
-        WatchState(self._now, first_seen, tuple(sorted(scopes))).save(self._path)
+        configuration = configuration_digest(self._settings.file.text, self._reload_error)
+        WatchState(self._now, first_seen, tuple(sorted(scopes)), configuration).save(self._path)
         if not any(reason.code == _FAILED for reason in status.reasons):
             covers = tuple(sorted(scopes - undecided))
             parts.append(
@@ -102,10 +104,7 @@ class HostWatch:
         """
         reasons = [reason for reason in status.reasons if reason.code != "timer.missing"]
         if self._reload_error:
-            summary = "changes of the file are not applied"
-            command = "hasteward run --dry-run"
-            fact = Obstacle("configuration", "config.broken", summary, self._reload_error, command)
-            reasons += reasons_of([Evidence("", (fact,))], self._now)
+            reasons += reasons_of([reload_evidence(self._reload_error)], self._now)
         return reasons
 
     def _scope(self, repository: str) -> str:
@@ -151,7 +150,7 @@ class HostWatch:
         if reason.code in SAVED_WITH_GAP:
             # Without the id of a gap, this is the job's failure, for which its gaps were reported instead.
             return not reason.gap
-        return reason.code == "hook.refused"  # a run that a hook refuses fails as a whole
+        return reason.code in {"hook.refused", "config.no_jobs"}  # such a run fails as a whole
 
     def _is_unmounted(self, reason: ReasonData) -> bool:
         """Whether the reason is an unreadable repository that a `pre_hook` may mount only during jobs.

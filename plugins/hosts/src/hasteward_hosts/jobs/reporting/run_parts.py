@@ -16,9 +16,10 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
 from hasteward.scheduling.evidence import Uncovered
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.reporting.configuration import fixed_part, tells_anybody
 from hasteward_hosts.jobs.results import JobsData
 from hasteward_hosts.jobs.state.history import JobHistory
-from hasteward_hosts.jobs.state.watch_state import WatchState, watch_key
+from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_digest, watch_key
 from hasteward_hosts.jobs.text import JobView, key_hints
 
 
@@ -50,20 +51,23 @@ def job_parts(
 def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     """Return the problems that ``get status`` finds on this host, if notifications or pings are configured.
 
-    That reads the repositories. So if no job has run (`is_idle`), it is done only once an hour.
+    That reads the repositories. So if no job has run (`is_idle`), it is done only once an hour, and when
+    the configuration has changed.
     """
     settings = inputs.settings
     run = inputs.execution
-    has_ping = "ping_url" in settings and settings.text("ping_url")
-    if run.dry_run or not (sends_messages(settings) or has_ping):
+    if run.dry_run or not tells_anybody(settings):
         return []
-    if is_idle and not WatchState.load(file.path).is_due(run.clock.now()):
-        return []
+    jobs = _all_jobs(file)
+    fixed = [fixed_part(file.path)] if jobs and not file.reload_error else []
+    configuration = configuration_digest(settings.file.text, file.reload_error)
+    if is_idle and not WatchState.load(file.path).is_due(run.clock.now(), configuration):
+        return fixed
     # imported only here, because most starts of the timer return above
     from hasteward_hosts.jobs.reporting.host_watch import HostWatch
 
     try:
-        return HostWatch(inputs, file, _all_jobs(file)).parts()
+        return [*fixed, *HostWatch(inputs, file, jobs).parts()]
     except KeyboardInterrupt:
         if is_idle:
             raise

@@ -47,6 +47,18 @@ class JobLocks:
         """Lock the file's schedule during the block, or raise Refused if another ``run --due`` has it."""
         return self._host.lock(HostRef(("hasteward", "run", self._file), f"the schedule of {self._file}"))
 
+    def service_held(self) -> AbstractContextManager[None]:
+        """Mark the file as run by ``serve --local`` during the block, or raise Refused if it is already."""
+        return self._host.lock(HostRef(("hasteward", "serve", self._file), f"the service of {self._file}"))
+
+    def is_served(self) -> bool:
+        """Whether a ``serve --local`` of this user runs the file."""
+        try:
+            with self.service_held():
+                return False
+        except Refused:
+            return True
+
     def is_taken(self, name: str) -> bool:
         """Whether another process has locked the job."""
         return self.refusal(name) is not None

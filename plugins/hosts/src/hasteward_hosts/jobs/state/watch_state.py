@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -22,16 +23,23 @@ def watch_key(file: str) -> str:
     return f"{STATUS_SCOPE}{file}"
 
 
+def configuration_digest(text: str, reload_error: str) -> int:
+    """Return a number that changes with the configuration file's `text`, and with the error of reading it."""
+    return zlib.crc32(ascii((text, reload_error)).encode())
+
+
 @dataclass(frozen=True, slots=True)
 class WatchState:
     """The last check was at `checked`. `since` has the time when each of its reasons was first seen, by key.
 
     `scopes` are the scopes of all parts so far: an alarm must also end if its repository has left the file.
+    `configuration` is the `configuration_digest` of the file that was checked.
     """
 
     checked: datetime | None = None
     since: dict[str, datetime] = field(default_factory=dict)
     scopes: tuple[str, ...] = ()
+    configuration: int | None = None
 
     @classmethod
     def load(cls, file: str) -> WatchState:
@@ -39,7 +47,8 @@ class WatchState:
         stored = StateFile("status", file).read()
         try:
             since = {key: datetime.fromisoformat(time) for key, time in dict(stored["since"]).items()}
-            return cls(datetime.fromisoformat(stored["checked"]), since, tuple(stored["scopes"]))
+            checked = datetime.fromisoformat(stored["checked"])
+            return cls(checked, since, tuple(stored["scopes"]), stored.get("configuration"))
         except (KeyError, TypeError, ValueError):
             return cls()
 
@@ -48,6 +57,11 @@ class WatchState:
         with suppress(DependencyError):
             StateFile("status", file).write(self)
 
-    def is_due(self, now: datetime) -> bool:
-        """Return whether it is time for the hourly status check, also if the clock was set back that far."""
+    def is_due(self, now: datetime, configuration: int | None = None) -> bool:
+        """Return whether it is time for the hourly status check, also if the clock was set back that far.
+
+        A changed `configuration` is checked at once, while the person who has edited it is still there.
+        """
+        if configuration not in {None, self.configuration}:
+            return True
         return self.checked is None or abs(now - self.checked) >= _INTERVAL
