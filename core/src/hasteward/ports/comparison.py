@@ -40,6 +40,9 @@ class RowCounts:
 
     The script makes `inserts` and `updates`, which are also counted if none is written. It leaves out the
     `conflicts`: rows whose key or unique value may belong to another row now, and their children.
+
+    `reused` counts the `changed` rows whose key is in doubt: they may be new rows under the keys of lost
+    rows, as after TRUNCATE. No command that overwrites them, or attaches rows to them, is suggested.
     """
 
     missing: int = 0
@@ -49,6 +52,7 @@ class RowCounts:
     inserts: int = 0
     updates: int = 0
     conflicts: int = 0
+    reused: int = 0
 
 
 @dataclass(frozen=True, slots=True)

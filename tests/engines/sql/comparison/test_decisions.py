@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 import pytest
@@ -26,10 +28,19 @@ ITEMS = table("items", "id order", order="orders")
 TICKETS = table("tickets", "id customer", sets_null=True, customer="customers")
 
 
+class PlainDialect(MysqlDialect):
+    """Writes values as these tests do, so that it needs no dump for their types."""
+
+    def literals(self, _table: object, _columns: object, values: Sequence[bytes]) -> bytes:
+        return b" ".join(values)
+
+
 @dataclass
 class Outcome:
     result: RowComparison
     writes: list[str]
+    #: the lost rows that the script only lists
+    for_review: list[str]
 
     @property
     def codes(self) -> dict[str, list[str]]:
@@ -43,23 +54,40 @@ def lines(rows: str) -> bytes:
     return text.replace("-", "\\N").encode()
 
 
-def compare(sides: dict[Table, tuple[str, str]], limit: int | None = None, **asked: object) -> Outcome:
+def with_counter(table: Table, next_id: int | None) -> Table:
+    first, *others = table.columns
+    return replace(table, columns=(replace(first, next_number=next_id), *others))
+
+
+def compare(
+    sides: dict[Table, tuple[str, str]],
+    limit: int | None = None,
+    counters: dict[Table, tuple[int, int]] | None = None,
+    **asked: object,
+) -> Outcome:
+    """`counters` has the next id of a table in the snapshot, and now."""
     options = CompareOptions("shop", **asked)
-    dialect = MysqlDialect("run", options)
+    dialect = PlainDialect("run", options)
     tables = {table.name: table for table in sides}
+    live_tables = dict(tables)
+    for table, (older_id, newer_id) in (counters or {}).items():
+        tables[table.name] = with_counter(table, older_id)
+        live_tables[table.name] = with_counter(table, newer_id)
     writes = []
     with open_storage(limit) as storage:
         rows = StoredRows(storage)
         for table, (older, newer) in sides.items():
             rows.append(rows.older, table.name, lines(older))
             rows.append(rows.newer, table.name, lines(newer))
-        comparison = Comparison(dialect, rows, resolve(dialect, tables, options), older=tables, newer=tables)
+        scope = resolve(dialect, tables, options)
+        comparison = Comparison(dialect, rows, scope, older=tables, newer=live_tables)
         for script in comparison.table_scripts():
             (name,) = script.table.name
             writes += [f"insert {name} {insert.values[0].decode()}" for insert in script.inserts()]
             for group in script.updates:
                 writes += [f"update {name} {update.current[0].decode()}" for update in group.rows()]
-        return Outcome(comparison.result(), writes)
+        comments = b"".join(comparison.rows_for_review()).decode()
+        return Outcome(comparison.result(), writes, re.findall(r"^-- \((.*)\),$", comments, re.MULTILINE))
 
 
 def test_rows_are_counted_and_inserted_in_the_order_of_their_keys() -> None:
@@ -156,7 +184,7 @@ def test_a_conflict_follows_a_long_chain_of_self_references() -> None:
     posts = table("posts", "id previous text", previous="posts")
     outcome = compare({posts: (f"0 - x;{chain}", "0 - y")})
 
-    assert outcome.result.tables[0].counts == RowCounts(5000, 1, 0, {"text": 1}, conflicts=5000)
+    assert outcome.result.tables[0].counts == RowCounts(5000, 1, 0, {"text": 1}, conflicts=5001, reused=1)
 
 
 def test_a_key_that_a_dump_has_twice_gives_only_counts() -> None:

@@ -327,6 +327,25 @@ def test_conflicts_and_changed_columns_get_commands_and_names_are_escaped(cli: C
     ]
 
 
+def test_no_suggestion_overwrites_or_trusts_reused_keys_and_their_lost_rows_are_offered(cli: Cli) -> None:
+    tables = (
+        ComparedTable("users", RowCounts(changed=9, columns={"role": 9}, conflicts=9, reused=9)),
+        ComparedTable("teams", RowCounts(changed=1, columns={"name": 1})),
+    )
+    CatalogEngine(cli, shop=3).answer = RowComparison(tables, ("psql",), ("teams", "users"))
+    again = f"  next: {COMMAND} {back_up(cli)} --database shop"
+
+    done = cli(*ROWS, "-o", "f")
+
+    assert [line for line in done.out.splitlines() if line.startswith(("  ", "9", "In "))] == [
+        "9 changed rows may be new, with the key of a lost row; see the notes above.",
+        "  next: less f",
+        "In teams, a key may stand for another row now. Only if equal keys are the same rows:",
+        f"{again} --trust-key teams -o f --force",
+        f"{again} --changed teams.name -o f --force",
+    ]
+
+
 def test_a_backup_of_a_namesake_is_compared_only_by_its_id(cli: Cli) -> None:
     theirs = back_up(cli)
     cli.machine.servers.identity = "another"

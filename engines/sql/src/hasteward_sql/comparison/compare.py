@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 
 from hasteward import (
     ComparedTable,
@@ -21,6 +22,7 @@ from hasteward_sql.comparison.differences import Differences
 from hasteward_sql.comparison.loading import Loader, StoredRows, read_snapshot
 from hasteward_sql.comparison.pairs import TablePair
 from hasteward_sql.comparison.repairs import TableRepair
+from hasteward_sql.comparison.review import rows_for_review
 from hasteward_sql.comparison.scope import Relations, Scope, resolve
 from hasteward_sql.comparison.storage import NoSpace, open_storage
 from hasteward_sql.comparison.tables import Table, TableName
@@ -72,7 +74,7 @@ def compare_rows(
                 # rows go on changing after a second backup, and comparing again would not help
                 checks_whole_rows=options.against is None,
             )
-            for piece in dialect.write_script(script):
+            for piece in chain(dialect.write_script(script), comparison.rows_for_review()):
                 options.script.write(piece)
         return result
 
@@ -107,6 +109,8 @@ class Comparison:
         doubted: set[TableName] = set()
         for repair in self._repairs.values():
             doubted.update(cause.table for cause in repair.left_out if cause.is_doubt)
+            if repair.reused > repair.reused_and_updated:
+                doubted.add(repair.table.name)
         return RowComparison(
             tables=tuple(map(self._report, names)),
             client=self._dialect.client(),
@@ -118,6 +122,11 @@ class Comparison:
         """Return the inserts and updates of each table that has any, with parent tables before children."""
         names = [name for name, repair in self._repairs.items() if repair.inserts or repair.updates]
         return tuple(self._repairs[name].script() for name in self._relations.parents_first(names))
+
+    def rows_for_review(self) -> Iterator[bytes]:
+        """Yield the comments that end the script: the lost rows whose key may belong to another row now."""
+        names = self._relations.parents_first(self._repairs)
+        return rows_for_review(self._dialect, [self._repairs[name] for name in names])
 
     def _find_differences(self, names: Sequence[TableName]) -> dict[TableName, Differences]:
         """Compare the rows of these tables. Skip a table that was not read or runs out of temporary space."""
@@ -162,7 +171,7 @@ class Comparison:
             return True
         repair = self._repairs.get(name)
         if repair and repair.table.is_matched:
-            return bool(repair.inserts or repair.updates or repair.left_out)
+            return bool(repair.inserts or repair.updates or repair.left_out or repair.reused)
         # Its rows were not matched by key. It is shown if a cascade from a named table may have deleted some.
         may_lack_rows = repair is None or repair.table.missing > 0
         return may_lack_rows and name in self._scope.descendants

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 
 from hasteward_sql.comparison.differences import Differences, Row, RowState
 from hasteward_sql.comparison.graph import Cause, Reason, Reference, RowGraph
+from hasteward_sql.comparison.key_rule import KeyRule, Sameness
 from hasteward_sql.comparison.scope import Relations, Scope
 from hasteward_sql.comparison.storage import Storage, ValueSet
 from hasteward_sql.comparison.tables import NULL, SEPARATOR, ForeignKey, TableName
@@ -78,6 +79,8 @@ class Conflicts:
         self.links: dict[TableName, list[Link]] = defaultdict(list)
         self._storage = storage
         self._tables = tables
+        #: the rule for each table, except where the user or a split brain has settled the question
+        self._rules: dict[TableName, KeyRule] = {}
         for table in tables.values():
             for key in table.pair.foreign_keys:
                 parent = tables.get(key.parent)
@@ -92,6 +95,9 @@ class Conflicts:
         A row is held if ``--table`` does not cover it, if its INSERT would fail, or if its parent may be a
         different row now. The descendants of a held row are held too.
         """
+        for name in relations.parents_first(self._tables):
+            if name not in self.scope.trusted and not self.scope.is_branch:
+                self._rules[name] = self._key_rule(self._tables[name])
         links = list(chain.from_iterable(self.links.values()))
         self._connect(links, RowState.MISSING)
         if self.scope.named:
@@ -104,22 +110,35 @@ class Conflicts:
             self._block_doubtful_parents(link)
         self.graph.spread()
 
-    def is_doubtful(self, table: Differences, row: Row) -> bool:
-        """Return whether a changed row may be another row that has got the same key.
+    def is_reused(self, table: Differences, row: Row) -> bool:
+        """Return whether the key of a changed row is in doubt, so that the snapshot's row may be lost."""
+        rule = self._rules.get(table.name)
+        if rule is None or not rule.doubts_changed_rows:
+            return False
+        if not rule.counter_went_back and not self._edited_columns(table, row):
+            return False
+        return rule.judge(row.older, row.newer) is Sameness.REUSED
+
+    def why_doubtful(self, table: Differences, row: Row) -> Reason | None:
+        """Return why a changed row may be another row that has got the same key; None if it is the same row.
 
         A key can be reused after a deletion, or be given out on both diverged branches. Children must not be
         attached to such a row, unless the user vouches for the table with ``--trust-key``.
         """
         if table.name in self.scope.trusted:
-            return False
+            return None
         if self.scope.is_branch:
-            return True
-        # It is the same row if it differs only in --changed columns, or through ON DELETE SET NULL.
-        unexplained = set(table.pair.differing(row.older, row.newer))
-        unexplained -= self.scope.changed.get(table.name, set())
-        for link in self.links[table.name]:
-            unexplained -= self.unlinked_columns(link, row)
-        return bool(unexplained)
+            return Reason.DIFFERS
+        # With --changed, the user says that the differences in these columns are edits.
+        named_columns = self.scope.changed.get(table.name, set())
+        if named_columns.issuperset(table.pair.differing(row.older, row.newer)):
+            return None
+        if self.is_reused(table, row):
+            return Reason.REUSED
+        if self._edited_columns(table, row) <= named_columns:
+            return None
+        is_same = self._rules[table.name].judge(row.older, row.newer) is Sameness.SAME
+        return None if is_same else Reason.DIFFERS
 
     def unlinked_columns(self, link: Link, row: Row) -> set[str]:
         """Return the columns of a changed row that ON DELETE SET NULL of the foreign key `link` has cleared.
@@ -146,6 +165,29 @@ class Conflicts:
         if link.parent is None and link.key.parent not in self.scope.trusted:
             return {Cause(Reason.UNKNOWN, link.key.parent)}
         return self.graph.why_blocked(reference)
+
+    def _key_rule(self, table: Differences) -> KeyRule:
+        """Return the rule for a table's keys, with the doubts that the table inherits from its parents.
+
+        A profile whose key is its user's id has the counter of the users. And a unique reference to a parent
+        whose key is in doubt does not show that a row is the same.
+        """
+        rule = table.key_rule()
+        for link in self.links[table.name]:
+            parent_rule = self._rules.get(link.key.parent)
+            if not (link.parent and link.parent.changed and parent_rule and parent_rule.doubts_changed_rows):
+                continue
+            rule = replace(rule, doubted_columns=rule.doubted_columns.union(link.key.columns))
+            if parent_rule.counter_went_back and set(link.key.columns) <= set(table.pair.key):
+                rule = replace(rule, counter_went_back=True)
+        return rule
+
+    def _edited_columns(self, table: Differences, row: Row) -> set[str]:
+        """Return the columns in which a changed row differs, except through ON DELETE SET NULL."""
+        columns = set(table.pair.differing(row.older, row.newer))
+        for link in self.links[table.name]:
+            columns -= self.unlinked_columns(link, row)
+        return columns
 
     def _connect(self, links: Iterable[Link], state: RowState) -> None:
         """Record in the graph how the rows in `state` refer to each other through the foreign keys `links`.
@@ -174,7 +216,8 @@ class Conflicts:
 
         Two diverged servers that each made a different customer 7 may each have made an identical cart 7 for
         that customer. The missing items of one cart must not be put into the other, and only the cart's row
-        leads from the customer to them. `trusted` tables (``--trust-key``) are exempt.
+        leads from the customer to them. In a table that was filled anew, the equal rows are doubtful
+        themselves. `trusted` tables (``--trust-key``) are exempt.
         """
         descendants_of_changed: set[TableName] = set()
         ancestors_of_restored: set[TableName] = set()
@@ -184,11 +227,9 @@ class Conflicts:
             if table.missing or name in self.scope.changed:
                 ancestors_of_restored |= relations.with_ancestors(relations.parents[name])
         for name, table in self._tables.items():
-            if (
-                name in descendants_of_changed
-                and name in ancestors_of_restored
-                and name not in self.scope.trusted
-            ):
+            is_refilled = name in self._rules and self._rules[name].doubts_equal_rows
+            may_be_doubtful = is_refilled or name in descendants_of_changed
+            if may_be_doubtful and name in ancestors_of_restored and name not in self.scope.trusted:
                 table.add_equal_rows()
 
     def _hold_uninsertable(self, table: Differences) -> None:
@@ -232,9 +273,23 @@ class Conflicts:
         # Without child rows to decide on, the parents need no check.
         if not any(map(link.child.has, (RowState.MISSING, RowState.CHANGED, RowState.EQUAL))):
             return
-        doubtful = (row for row in parent.rows(RowState.CHANGED) if self.is_doubtful(parent, row))
-        self.graph.block((reference for _, reference in link.offers(doubtful)), Cause(Reason.DIFFERS, name))
+        for reason in (Reason.DIFFERS, Reason.REUSED):
+            offers = link.offers(self._doubtful_rows(parent, reason))
+            self.graph.block((reference for _, reference in offers), Cause(reason, name))
         self.graph.block(self._withdrawn(link, parent), Cause(Reason.RENAMED, name))
+
+    def _doubtful_rows(self, table: Differences, reason: Reason) -> Iterator[Row]:
+        """Yield the rows that both sides have by key, and that may be different rows for this `reason`."""
+        rule = self._rules.get(table.name)
+        if reason is Reason.REUSED:
+            if rule is None or not rule.doubts_changed_rows:
+                return
+            for row in table.rows(RowState.EQUAL):
+                if rule.judge(row.older, row.newer) is not Sameness.SAME:
+                    yield row
+        for row in table.rows(RowState.CHANGED):
+            if self.why_doubtful(table, row) is reason:
+                yield row
 
     def _withdrawn(self, link: Link, parent: Differences) -> Iterator[Reference]:
         """Yield the former values of parent rows whose referenced columns have changed since the snapshot.

@@ -108,5 +108,8 @@ class Dialect(Protocol):
     def write_script(self, script: Script) -> Iterable[bytes]:
         """Return the SQL that performs the script's inserts and updates, in pieces."""
 
+    def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
+        """Return the `values` of a row as SQL literals on one line, with commas between them."""
+
     def client(self) -> tuple[str, ...]:
         """Return the client command that applies the script from its standard input."""

@@ -9,6 +9,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from hasteward_sql.comparison.cancellation import Blocks, Surpluses, parts_needed, unmatched
+from hasteward_sql.comparison.key_rule import KeyRule, holds_any, is_reset, repeated_numbers
 from hasteward_sql.comparison.pairs import TablePair
 from hasteward_sql.comparison.storage import NoSpace, Record, Spool, Storage
 from hasteward_sql.comparison.tables import SEPARATOR, Table
@@ -60,6 +61,9 @@ class Differences:
         self.equal = 0
         #: for each column, the number of changed rows in which it differs
         self.columns = Counter[str]()
+        self._older_count = 0
+        #: whether the counter of the key will give out a key of the older side again
+        self._repeats_a_key = False
         self._storage = storage
         #: the snapshot's rows, if they are kept for `add_equal_rows`
         self._kept: Spool | None = None
@@ -71,9 +75,12 @@ class Differences:
         Rows that are identical on both sides cancel out. The rest are stored in SQLite by key, and a key that
         both sides have is a changed row. Without a usable key, rows are only counted, as missing or new.
 
-        Reading empties `older` and `newer`, but `keep_equal_rows` preserves `older` for `add_equal_rows`.
-        Raises NoSpace, with nothing stored.
+        Reading empties `older` and `newer`, but `keep_equal_rows` preserves `older` for `add_equal_rows`. So
+        does a counter that went back. Raises NoSpace, with nothing stored.
         """
+        self._older_count = older.rows
+        self._repeats_a_key = self._has_repeated_key(older)
+        keep_equal_rows |= self._repeats_a_key
         self._kept = older if keep_equal_rows else None
         batches = unmatched(
             self._storage,
@@ -101,6 +108,15 @@ class Differences:
         # So far, each changed row was counted both as missing and as new.
         self.missing -= self.changed
         self.new -= self.changed
+
+    def key_rule(self) -> KeyRule:
+        """Return the rule that judges this table's rows, with the evidence that `find` has gathered."""
+        return KeyRule(
+            self.pair,
+            counter_went_back=is_reset(self.pair, repeats_a_key=self._repeats_a_key, missing=self.missing),
+            older_rows=self._older_count,
+            missing=self.missing,
+        )
 
     def add_equal_rows(self) -> None:
         """Also store the rows that are equal on both sides, if `find` was told to keep them.
@@ -134,6 +150,15 @@ class Differences:
         query = f"SELECT id, older, newer FROM differences WHERE table_id = ? AND {state.value} ORDER BY key"  # noqa: S608 - our own words
         for row_id, older, newer in self._storage.sql.execute(query, (self.id,)):
             yield Row(row_id, _values(older), _values(newer))
+
+    def _has_repeated_key(self, older: Spool) -> bool:
+        """Return whether a counter will give out a key of `older` again. Usually no row has to be read."""
+        for name, numbers in repeated_numbers(self.pair).items():
+            position = self.pair.older.column_names.index(name)
+            for lines in older.blocks(keep=True):
+                if holds_any((line.split(SEPARATOR)[position] for line in lines), numbers):
+                    return True
+        return False
 
     def _older_rows(self, blocks: Blocks) -> Blocks:
         """Return the older side's rows in comparable form: shared columns only, and fractions padded."""

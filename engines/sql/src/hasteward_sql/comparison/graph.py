@@ -50,8 +50,10 @@ _BLOCK_OFFERS = (
 class Reason(Enum):
     """What is wrong with a row, or with one of its ancestors."""
 
-    #: it has other values now, so its key may have been used again
+    #: it has other values now, and nothing shows that it is the same row
     DIFFERS = auto()
+    #: its key is in doubt: its table shows signs that keys were given out again
+    REUSED = auto()
     #: its table was not compared row by row
     UNKNOWN = auto()
     #: it is missing, and another row has one of its unique values
@@ -74,7 +76,7 @@ class Cause:
     @property
     def is_doubt(self) -> bool:
         """Whether ``--trust-key`` removes the cause."""
-        return self.reason in {Reason.DIFFERS, Reason.UNKNOWN}
+        return self.reason in {Reason.DIFFERS, Reason.REUSED, Reason.UNKNOWN}
 
     @property
     def is_conflict(self) -> bool:

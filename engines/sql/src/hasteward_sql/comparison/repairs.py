@@ -33,12 +33,19 @@ class TableRepair:
         self.left_out = Counter[Cause]()
         #: the rows that are left out because they could be mistaken for other rows, or attached to them
         self.conflicts = 0
+        #: the changed rows whose key is in doubt, and how many of them ``--changed`` overwrites nevertheless
+        self.reused = 0
+        self.reused_and_updated = 0
+        #: the number of `rows_for_review`
+        self.for_review = 0
         #: the columns that ``--changed`` asks to put back
         self.named_columns = conflicts.scope.changed.get(table.name, set())
         self._pair = table.pair
         self._conflicts = conflicts
         self._links = conflicts.links[table.name]
         self._is_asked_for = conflicts.scope.asks_for(table.name)
+        # A parent of the --table tables is compared only for the sake of its children.
+        self._may_get_rows = self._is_asked_for or table.name in conflicts.scope.descendants
         # Remember what the new rows contain, to recognise a missing row that only has another key now.
         self._content_columns = [
             name for name in table.pair.names if name not in table.pair.key and not _UPDATE_STAMP.search(name)
@@ -64,6 +71,16 @@ class TableRepair:
             updates=tuple(groups),
         )
 
+    def rows_for_review(self) -> Iterator[Sequence[bytes]]:
+        """Yield the snapshot's rows that are not put back because their key or an ancestor's is in doubt."""
+        for row in self.table.rows(RowState.CHANGED):
+            if self._is_reused(row) and not self._is_updated(row):
+                yield row.older
+        graph = self._conflicts.graph
+        for row in self.table.rows(RowState.MISSING):
+            if _has_reused_key(graph.why_held(row.id)) and (self._is_asked_for or graph.is_wanted(row.id)):
+                yield row.older
+
     def _count_missing(self) -> None:
         """Count the missing rows that will be inserted, and the requested ones that are held back."""
         graph = self._conflicts.graph
@@ -74,17 +91,33 @@ class TableRepair:
                 self.twins += self._has_twin(row)
             elif self._is_asked_for or graph.is_wanted(row.id):
                 self._leave_out(causes)
+                self.for_review += _has_reused_key(causes)
 
     def _count_changed(self) -> None:
         """Count the changed rows that will be updated, by their columns, and those that are left out."""
         for row in self.table.rows(RowState.CHANGED):
             columns = self._columns_to_restore(row)
             causes = self._why_not_updated(row, columns)
+            is_reused = self._is_reused(row)
+            self.reused += is_reused
             if columns and not causes:
                 self.updates[columns] += 1
+                self.reused_and_updated += is_reused
+            elif is_reused:
+                self.conflicts += 1
+                self.for_review += 1
             elif causes and (columns or self._is_asked_for):
                 # Diverged rows with the same key are reported even if no column is to be restored.
                 self._leave_out(causes)
+
+    def _is_reused(self, row: Row) -> bool:
+        """Return whether a changed row is reported for a key that is in doubt."""
+        return self._may_get_rows and self._conflicts.is_reused(self.table, row)
+
+    def _is_updated(self, row: Row) -> bool:
+        """Return whether the script updates a changed row."""
+        columns = self._columns_to_restore(row)
+        return bool(columns) and not self._why_not_updated(row, columns)
 
     def _leave_out(self, causes: set[Cause]) -> None:
         """Count a row that is not put back: once for each cause, and once if it is a conflict."""
@@ -107,12 +140,14 @@ class TableRepair:
         """Return the columns of a changed row that should get the snapshot's values again.
 
         These are the ``--changed`` columns that differ, and the foreign keys that were set to NULL by the
-        deletion of a parent which is now put back.
+        deletion of a parent which is now put back. A row whose key is in doubt may never have had it.
         """
         columns = set(self.named_columns)
         for link in self._links:
             unlinked = self._conflicts.unlinked_columns(link, row)
-            reference = link.needed_by(row.older) if unlinked else None
+            if not unlinked or self._conflicts.is_reused(self.table, row):
+                continue
+            reference = link.needed_by(row.older)
             if reference and not self._conflicts.why_blocked(link, reference):
                 columns |= unlinked
         if not columns:
@@ -121,7 +156,7 @@ class TableRepair:
 
     def _why_not_updated(self, row: Row, columns: Sequence[str]) -> set[Cause]:
         """Return the causes that forbid restoring these columns of a changed row; empty if it is safe."""
-        if self._conflicts.scope.is_branch and self._conflicts.is_doubtful(self.table, row):
+        if self._conflicts.scope.is_branch and self._conflicts.why_doubtful(self.table, row):
             return {Cause(Reason.DIFFERS, self.table.name)}
         if columns and self._pair.obstacle:
             return {Cause(Reason.OBSTACLE, self.table.name)}
@@ -149,3 +184,8 @@ class TableRepair:
     def _content(self, values: Sequence[bytes]) -> bytes:
         """Return a row's values without its key and update timestamps, to recognise it under another key."""
         return SEPARATOR.join(self._pair.pick(values, self._content_columns))
+
+
+def _has_reused_key(causes: set[Cause]) -> bool:
+    """Return whether a key in doubt is among the `causes` that hold a row back."""
+    return any(cause.reason is Reason.REUSED for cause in causes)

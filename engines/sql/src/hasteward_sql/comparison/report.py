@@ -15,6 +15,9 @@ _LEFT_OUT = {
         "rows.conflict",
         "the row of {table} that they depend on has changed, and may be another row with the same key",
     ),
+    Reason.REUSED: TableNote(
+        "rows.conflict", "the key of the row of {table} that they depend on may belong to another row now"
+    ),
     Reason.UNKNOWN: TableNote(
         "rows.parent_unknown", "they depend on {table}, whose rows could not be compared by key"
     ),
@@ -66,9 +69,11 @@ def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) ->
         inserts=repair.inserts,
         updates=repair.updates.total(),
         conflicts=repair.conflicts,
+        reused=repair.reused,
     )
     notes = (
         *_obstacles(repair),
+        *_reused_keys(repair),
         *_left_out(dialect, repair, is_branch=is_branch),
         *_about_partitions(dialect, repair),
         *_about_inserts(repair),
@@ -100,6 +105,22 @@ def _obstacles(repair: TableRepair) -> Iterator[TableNote]:
         yield TableNote(
             "rows.duplicate_key",
             f"several rows of a dump have the same key ({', '.join(pair.key)}), so no rows are put back",
+        )
+
+
+def _reused_keys(repair: TableRepair) -> Iterator[TableNote]:
+    """Yield notes on the changed rows that may be new rows under the keys of lost rows."""
+    if left_alone := repair.reused - repair.reused_and_updated:
+        yield TableNote(
+            "rows.reused_key",
+            f"{counted(left_alone, 'key')} may have been reused for other rows, as after TRUNCATE; the live"
+            " rows stay, and the SQL file lists the lost rows at its end, for you to insert under new keys",
+        )
+    if repair.reused_and_updated:
+        yield TableNote(
+            "rows.reused_key_overwritten",
+            f"--changed overwrites {counted(repair.reused_and_updated, 'row')} whose key may have been reused"
+            " for another row; strike out the rows that are new",
         )
 
 

@@ -29,6 +29,8 @@ class Column:
     is_rounded: bool = False
     #: gives values that the server takes as equal (``bob`` and ``Bob``) one spelling; never gets NULL
     fold: Callable[[bytes], bytes] | None = field(default=None, compare=False)
+    #: the next value of the sequence or AUTO_INCREMENT that fills the column; None if none is known
+    next_number: int | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

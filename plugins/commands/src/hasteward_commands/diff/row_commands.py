@@ -26,8 +26,11 @@ def next_commands(
     # `force` lets a repeated run replace the script that this run has written
     writing = replace(asked, databases=(database,), file=file, force=has_file)
     commands = RowCommandsData()
-    if comparison.doubted_keys:
-        trusting = replace(writing, trusted_keys=asked.trusted_keys + comparison.doubted_keys)
+    # Either flag would mix the lost rows of these tables with the new rows that have got their keys.
+    with_reused_keys = {table.name for table in comparison.tables if table.counts and table.counts.reused}
+    to_trust = tuple(name for name in comparison.doubted_keys if name not in with_reused_keys)
+    if to_trust:
+        trusting = replace(writing, trusted_keys=asked.trusted_keys + to_trust)
         commands = replace(commands, trust_keys=trusting.command_line(command))
     column = _most_changed_column(comparison)
     # the changed rows of a branch are conflicts, which --changed leaves alone
@@ -35,14 +38,14 @@ def next_commands(
         commands = replace(commands, changed=replace(writing, changed=(column,)).command_line(command))
 
     counts = [table.counts for table in comparison.tables if table.counts]
-    if not any(count.inserts or count.updates for count in counts):
+    has_writes = any(count.inserts or count.updates for count in counts)
+    if not has_writes and not with_reused_keys:
         return commands
     if not has_file:
         return replace(commands, write=writing.command_line(command))
     pager = "zless" if compressed(file) else "less"
-    return replace(
-        commands, review=f"{pager} {shell_word(file)}", apply=_apply_command(comparison.client, file)
-    )
+    apply = _apply_command(comparison.client, file) if has_writes else ""
+    return replace(commands, review=f"{pager} {shell_word(file)}", apply=apply)
 
 
 def _file_name(database: str, snapshot_id: str) -> str:
@@ -55,7 +58,7 @@ def _most_changed_column(comparison: RowComparison) -> str:
     """Return the ``TABLE.COLUMN`` that differs in the most rows, as an example for ``--changed``, or ""."""
     rows_by_column: dict[str, int] = {}
     for table in comparison.tables:
-        if table.counts:
+        if table.counts and not table.counts.reused:
             for column, rows in table.counts.columns.items():
                 rows_by_column[f"{table.name}.{column}"] = rows
     return max(rows_by_column, key=lambda column: rows_by_column[column], default="")

@@ -36,7 +36,7 @@ class ComparedSnapshotData(Result):
 class RowCountsData(Result):
     """`missing` rows are only in the source, and `new` rows only on the other side. `columns` counts the
     `changed` rows by column; `changed` is null without a key. The script makes the `inserts` and `updates`,
-    and leaves out the `conflicts`.
+    and leaves out the `conflicts`. `reused` counts the changed rows that may be new, with a lost row's key.
     """
 
     missing: int
@@ -46,6 +46,7 @@ class RowCountsData(Result):
     inserts: int
     updates: int
     conflicts: int
+    reused: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +80,7 @@ class ComparedTableData(Result):
             inserts=counts.inserts,
             updates=counts.updates,
             conflicts=counts.conflicts,
+            reused=counts.reused,
         )
         return cls(table.name, data, notes)
 
@@ -88,7 +90,8 @@ class RowCommandsData(Result):
     """The commands that can follow, each empty if it has no use.
 
     `write` writes the script. `trustKeys` writes it with the conflicts that `doubtedKeys` hold back, and
-    `changed` with the column that differs most often. `review` and `apply` are for a script that was written.
+    `changed` with the column that differs most often; both leave out the tables with `reused` keys. `review`
+    and `apply` are for a script that was written.
     """
 
     write: str = ""

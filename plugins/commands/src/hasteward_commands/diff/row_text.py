@@ -115,9 +115,11 @@ def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
         yield f"With -o, hasteward writes a script that {work}."
     if left_out > 0:
         yield f"{script} leaves out {counted(left_out, 'missing row')}; see the conflicts and notes above."
+    if reused := sum(count.reused for count in counts):
+        yield f"{counted(reused, 'changed row')} may be new, with the key of a lost row; see the notes above."
     if inserts:
         yield _deleted_on_purpose(data)
-    if commands.review:
+    if commands.review and (inserts or updates):
         yield "Review it, strike out the rows that should not come back, and apply it:"
     for command in (commands.write, commands.review, commands.apply):
         if command:
@@ -140,7 +142,8 @@ def _choices(database: ComparedDatabaseData) -> Iterator[str]:
     """Yield the suggestions for ``--trust-key`` and ``--changed``, each with its risk."""
     commands = database.commands
     if commands.trust_keys:
-        tables = printable(some_of(database.doubted_keys))
+        with_reused_keys = {name for name, count in _counts(database).items() if count.reused}
+        tables = printable(some_of([name for name in database.doubted_keys if name not in with_reused_keys]))
         yield f"In {tables}, a key may stand for another row now. Only if equal keys are the same rows:"
         yield f"  next: {commands.trust_keys}"
     if commands.changed:

@@ -59,6 +59,9 @@ class DumpedTable:
     #: MariaDB enforces these unique keys by a hash, and cannot search them
     hashed_keys: list[tuple[str, ...]] = field(default_factory=list)
     references: list[TableReference] = field(default_factory=list)
+    #: the AUTO_INCREMENT column, "" if there is none, and the value that it gets next
+    auto_column: str = ""
+    auto_increment: int = 1
     #: the columns that get their numbers from sequences
     feeds: list[NumberFeed] = field(default_factory=list)
     #: the other tables into which triggers insert when this table gets a row
@@ -73,6 +76,8 @@ def read_definition(schema: str, name: str, create: bytes) -> DumpedTable:
     table = DumpedTable(schema, name, engine[1] if engine else "", Columns.of(create, zone_known=True))
     if "WITH SYSTEM VERSIONING" in options:
         table.row_end = "row_end"
+    if counter := re.search(r" AUTO_INCREMENT=(\d+)", options):
+        table.auto_increment = int(counter[1])
     for part in parts:
         if column := _COLUMN.match(part):
             _add_column(table, column, _collation(options))
@@ -112,6 +117,8 @@ def _add_column(table: DumpedTable, match: re.Match[bytes], default_collation: s
         return
     if " NOT NULL" not in attributes:
         table.nullable.add(name)
+    if " AUTO_INCREMENT" in attributes:
+        table.auto_column = name
     if " ON UPDATE " in attributes:
         table.stamped.append(name)
     if "nextval(" in attributes and (default := _DEFAULT.search(match[3])):

@@ -14,6 +14,7 @@ from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.comparison.column_types import spelling
 from hasteward_sql.mysql.comparison.reader import SchemaReader
 from hasteward_sql.mysql.comparison.script import write_script
+from hasteward_sql.mysql.comparison.staging import literal_writer
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.scanner import unquoted
 from hasteward_sql.mysql.restore.server.checks import check_source
@@ -91,6 +92,12 @@ class MysqlDialect:
     def write_script(self, script: Script) -> Iterable[bytes]:
         """Return the SQL that puts rows back, for the tables as the newer dump (read last) defines them."""
         return write_script(replace(script, database=self._schema), self._readers[-1].tables, self._run_id)
+
+    def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
+        """Return the `values` of a row as SQL literals on one line, in the types of the newer dump."""
+        definition = self._readers[-1].tables[table[0]]
+        writers = [literal_writer(definition, name) for name in columns]
+        return b", ".join(write(value) for write, value in zip(writers, values, strict=True))
 
     def client(self) -> tuple[str, ...]:
         """Return the command that applies the script."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -9,7 +10,7 @@ from typing import Any, cast
 
 from hasteward import TableNote, Unproven
 from hasteward_sql.comparison.dialect import TakeRows
-from hasteward_sql.comparison.tables import SEPARATOR, ForeignKey, Table, TableName
+from hasteward_sql.comparison.tables import SEPARATOR, Column, ForeignKey, Table, TableName
 from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, INCOMPLETE, MARKER_TABLE, SWAPPED, WAITING
 from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX
 from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL, DumpedTable, read_definition
@@ -17,7 +18,15 @@ from hasteward_sql.mysql.comparison.values import as_lines
 from hasteward_sql.mysql.dump.definitions import trigger_tables
 from hasteward_sql.mysql.facts.manifest import Catalog, tables_without_rows
 from hasteward_sql.mysql.facts.program_rewrite import statements
-from hasteward_sql.mysql.facts.scanner import Scanner, Unit, UnitKind, created_table, insert_target
+from hasteward_sql.mysql.facts.scanner import (
+    NAME,
+    Scanner,
+    Unit,
+    UnitKind,
+    created_table,
+    insert_target,
+    unquoted,
+)
 from hasteward_sql.mysql.recovery.parsing.programs import StoredPrograms
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.parsing.table_changes import normalised
@@ -27,6 +36,7 @@ from hasteward_sql.mysql.restore.counters.number_feeds import feeds_of_programs
 _BLOCK_BYTES = 64 * 1024
 #: the ROW END of a current row: before and since MariaDB 11.5, and in a transaction-precise table
 _CURRENT = (b"2038-01-19 03:14:07.999999", b"2106-02-07 06:28:15.999999", b"18446744073709551615")
+_SETVAL = re.compile(rb"(?:DO|SELECT) SETVAL\((%b), *(-?\d+)" % NAME)
 
 
 class _RowConverter:
@@ -106,6 +116,8 @@ class SchemaReader:
         self._converter: _RowConverter | None = None
         #: the tables that were altered during the dump, so that their rows do not fit their definition
         self._torn: set[str] = set()
+        #: for each sequence, the first value that the server had not cached
+        self._sequences: dict[str, int] = {}
 
     def begin(self, kind: str, name: str) -> None:
         """Start a section of the dump. All sections except this schema's tables and programs are ignored."""
@@ -135,7 +147,7 @@ class SchemaReader:
             keys = _exact_keys(table)
             tables[name,] = Table(
                 (name,),
-                tuple(table.stored.values()),
+                tuple(self._with_counter(table, column) for column in table.stored.values()),
                 keys=tuple(key for key in keys if table.nullable.isdisjoint(key)),
                 nullable_keys=tuple(key for key in keys if table.nullable.intersection(key)),
                 foreign_keys=tuple(self._foreign_keys(table)),
@@ -145,6 +157,15 @@ class SchemaReader:
                 unwritable=_why_unwritable(table),
             )
         return tables
+
+    def _with_counter(self, table: DumpedTable, column: Column) -> Column:
+        """Return `column` with the next value of the AUTO_INCREMENT or the sequence that fills it."""
+        if column.name == table.auto_column:
+            return replace(column, next_number=table.auto_increment)
+        for feed in table.feeds:
+            if feed.holder.column == column.name.lower() and feed.origin.table[0] == self._schema:
+                return replace(column, next_number=self._sequences.get(self._fold_name(feed.origin.table[1])))
+        return column
 
     def _follow(self, unit: Unit) -> None:
         """Handle one unit of the dump: a table's definition, the head of an INSERT, or its rows."""
@@ -161,6 +182,8 @@ class SchemaReader:
             raise Unproven(f"the dump of {self._schema} ends within a statement")
         elif (title := created_table(unit)) and title[0] == "TABLE" and not _is_our_table(title[1]):
             self._define(self._fold_name(title[1]), unit.data)
+        elif unit.kind is UnitKind.STATEMENT and (setval := _SETVAL.match(unit.data)):
+            self._sequences[self._fold_name(unquoted(setval[1]))] = int(setval[2])
 
     def _define(self, name: str, create: bytes) -> None:
         """Record a table from its CREATE TABLE, with its parents' names in the same case as `tables` has."""

@@ -141,7 +141,7 @@ class StagedRows:
     def _lines(self) -> Iterator[bytes]:
         """Yield each row as a line of VALUES, and note whether any ENUM is '', which strict mode rejects."""
         columns = self._sources().values()
-        writers = [self._writer(name) for name in columns]
+        writers = [literal_writer(self.table, name) for name in columns]
         enums = [position for position, name in enumerate(columns) if self.type_of(name) == "enum"]
         for values, remark in self._rows():
             if enums and not all(values[position] for position in enums):
@@ -162,11 +162,12 @@ class StagedRows:
             for update in self.group.rows():
                 yield [*update.current, *update.restored], b""
 
-    def _writer(self, column: str) -> WriteLiteral:
-        """Return the function that writes a value of this column as an SQL literal."""
-        if column in self.table.all_columns.binary:
-            return binary_literal
-        return number_literal if self.type_of(column) in NUMBERS else string_literal
+
+def literal_writer(table: DumpedTable, column: str) -> WriteLiteral:
+    """Return the function that writes a value of this column as an SQL literal."""
+    if column in table.all_columns.binary:
+        return binary_literal
+    return number_literal if base_type(table.stored[column].type) in NUMBERS else string_literal
 
 
 def _batched(lines: Iterable[bytes]) -> Iterator[list[bytes]]:

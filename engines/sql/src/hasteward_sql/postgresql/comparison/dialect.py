@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from hasteward import InvalidInput, Manifest, RestoreOptions
 from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.comparison.reader import RowReader
-from hasteward_sql.postgresql.comparison.script import write_script
+from hasteward_sql.postgresql.comparison.script import row_literals, write_script
 from hasteward_sql.postgresql.comparison.values import keeps_values
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
@@ -82,6 +82,10 @@ class PostgresDialect:
         The dump that was read last gives the encoding of the database that the script will change.
         """
         return map(str.encode, write_script(script, self._readers[-1].encoding))
+
+    def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:  # noqa: ARG002 - every type is written as a string
+        """Return the `values` of a row as SQL literals on one line."""
+        return row_literals(values, self._readers[-1].encoding).encode()
 
     def client(self) -> tuple[str, ...]:
         """Return the psql command that applies the script. With ``-f -``, errors have line numbers."""

@@ -80,9 +80,18 @@ class _Copy:
 class RowReader:
     """The `DumpReader` for PostgreSQL: collects the schema of a database, and passes on its rows."""
 
-    def __init__(self, database: str, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> None:
-        """Prepare to read `database`. `take_rows` gets the rows of each table that `wants_rows` accepts."""
-        self.schema = Schema()
+    def __init__(
+        self,
+        database: str,
+        take_rows: TakeRows,
+        wants_rows: Callable[[TableName], bool],
+        standalone: TableName = (),
+    ) -> None:
+        """Prepare to read `database`. `take_rows` gets the rows of each table that `wants_rows` accepts.
+
+        The table `standalone` counts as a table of its own, even if it is a partition.
+        """
+        self.schema = Schema(standalone)
         self.encoding = "UTF8"
         self._database = database
         self._take_rows = take_rows
@@ -126,6 +135,10 @@ class RowReader:
             if relation.is_table and relation.partition_of is None:
                 tables[name] = self._table(relation, self._why_unread(relation, entry))
         return {name: table for name, table in tables.items() if not _is_internal(name)}
+
+    def columns_of(self, table: TableName) -> Sequence[str]:
+        """Return the columns of the rows that are being passed on for `table`."""
+        return self._columns[table]
 
     def _read_statement(self, statement: bytes) -> None:
         """Handle one statement: a COPY, the dump's encoding, a large object (only noted), or a definition."""
@@ -218,7 +231,7 @@ class RowReader:
         partitions = tuple(member.name for member in root.family() if member is not root)
         return Table(
             root.name,
-            tuple(map(root.column, columns)),
+            tuple(self.schema.column(root, name) for name in columns),
             keys=keys,
             nullable_keys=tuple(key for key in unique_keys if key not in keys),
             foreign_keys=tuple(dict.fromkeys(foreign_keys)),

@@ -48,6 +48,9 @@ _CASELESS_COLLATION = _pattern(
     rb"CREATE COLLATION ({qualified}) .*deterministic = false.*(?:ks-level[12]|=primary|=secondary)"
 )
 _COLLATE = _pattern(rb" COLLATE ({qualified})\s*\Z")
+_NEXTVAL = re.compile(rb"DEFAULT \(*nextval\('((?:[^']|'')*)'::regclass\)")
+_IDENTITY = _pattern(rb" AS IDENTITY \(\s+SEQUENCE NAME ({qualified})")
+_SETVAL = re.compile(rb"SELECT pg_catalog\.setval\('((?:[^']|'')*)', (-?\d+), (true|false)\)")
 _PARTITION_BY = _pattern(rb"\nPARTITION BY \w+ \(({names})\)")
 #: TimescaleDB's chunks inherit from their hypertable, and are used like partitions
 _CHUNK = re.compile(r"_hyper_\d+_\d+_chunk")
@@ -67,6 +70,8 @@ class DeclaredColumn:
     has_default: bool = False
     is_generated: bool = False
     ignores_case: bool = False
+    #: the sequence that fills it; empty if none does
+    sequence: TableName = ()
 
 
 @dataclass(slots=True)
@@ -135,8 +140,12 @@ class Relation:
 class Schema:
     """The relations of one database."""
 
-    def __init__(self) -> None:
+    def __init__(self, standalone: TableName = ()) -> None:
+        """The table `standalone` counts as a table of its own, even if it is a partition."""
         self.relations: dict[TableName, Relation] = {}
+        self._standalone = standalone
+        #: the value that each sequence gives next, if its step is 1
+        self._next_numbers: dict[TableName, int] = {}
         self._domains: dict[str, DeclaredColumn] = {}
         self._caseless_collations: set[bytes] = set()
 
@@ -146,6 +155,11 @@ class Schema:
         if relation is None or relation.partition_of is None:
             return name
         return self.root_of(relation.partition_of)
+
+    def column(self, relation: Relation, name: str) -> Column:
+        """Describe a column of `relation` for the comparison, with the next value of its sequence."""
+        sequence = relation.columns.get(name, DeclaredColumn()).sequence
+        return replace(relation.column(name), next_number=self._next_numbers.get(sequence))
 
     def read(self, statement: bytes) -> None:
         """Record what a statement of the dump, in UTF-8, says about tables, keys, triggers and types."""
@@ -165,6 +179,9 @@ class Schema:
             self._domains[_type_text(match[1])] = domain
         elif match := _CASELESS_COLLATION.match(statement):
             self._caseless_collations.add(match[1])
+        elif match := _SETVAL.match(statement):
+            is_called = match[3] == b"true"
+            self._next_numbers[_name_in_string(match[1])] = int(match[2]) + is_called
         else:
             self._create(statement)
 
@@ -203,6 +220,7 @@ class Schema:
         column.is_not_null |= b" NOT NULL" in listed.masked_options
         column.has_default |= b" DEFAULT" in listed.masked_options
         column.is_generated |= b" GENERATED ALWAYS AS (" in listed.masked_options
+        column.sequence = _sequence_in(listed.options) or column.sequence
         if collation := _COLLATE.search(listed.options):
             column.ignores_case = collation[1] in self._caseless_collations
 
@@ -218,14 +236,16 @@ class Schema:
     def _alter(self, relation: Relation, action: bytes) -> None:
         """Apply `action`, the part of an ALTER TABLE after the table's name, to `relation`."""
         if match := _ATTACH.match(action):
-            if relation.is_table:
-                _attach(self._table_in(match), relation)
+            partition = self._table_in(match)
+            if relation.is_table and partition.name != self._standalone:
+                _attach(partition, relation)
         elif match := _ALTER_COLUMN.match(action):
             column = relation.columns.setdefault(names_of(match[1])[0], DeclaredColumn())
             if match[2] == b"SET NOT NULL":
                 column.is_not_null = True
             else:
                 column.has_default = True
+                column.sequence = _sequence_in(action)
         elif match := _KEY.match(action):
             _add_key(relation, names_of(match[2]), is_primary=match[1] == b"PRIMARY KEY")
         elif match := _FOREIGN_KEY.match(action):
@@ -238,6 +258,19 @@ class Schema:
             relation.foreign_keys.append(foreign_key)
         elif match := _NOT_FIRING.match(action):
             relation.triggers.pop(_trigger_name(match[1], match[2]), None)
+
+
+def _sequence_in(definition: bytes) -> TableName:
+    """Return the sequence that a column's default or identity names; empty if there is none."""
+    if default := _NEXTVAL.search(definition):
+        return _name_in_string(default[1])
+    identity = _IDENTITY.search(definition)
+    return names_of(identity[1]) if identity else ()
+
+
+def _name_in_string(content: bytes) -> TableName:
+    """Return the qualified name that is the `content` of a string constant."""
+    return names_of(content.replace(b"''", b"'"))
 
 
 def _inherit(relation: Relation, parent: Relation) -> None:

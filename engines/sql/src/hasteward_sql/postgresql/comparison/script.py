@@ -160,6 +160,11 @@ def write_script(script: Script, encoding: str) -> Iterator[str]:
     yield _read_sql_file("apply.sql")
 
 
+def row_literals(values: Iterable[bytes], encoding: str) -> str:
+    """Return the values of a row as they stand in a script for a database with this `encoding`."""
+    return _Literals(encoding).values(values)
+
+
 def _steps(tables: Sequence[TableScript]) -> list[_Step]:
     """Return the update and insert steps for `tables`, grouped into batches.
 
