@@ -150,6 +150,10 @@ class EngineInfo:
     other engines, core filters by `KeptData.database`. `prefers_dump` applies if a repair saved both a dump
     and the files of a member: ``export -i`` and ``restore -i`` then use the dump, which needs no scratch
     server.
+
+    Point-in-time recovery: its loss needs attention if one of two functions of the options is true.
+    `archives` says that the server has the logs only if somebody has set them up for a recovery, as with a
+    WAL archive. `expects_recovery` says that an option is set which serves nothing else.
     """
 
     name: str
@@ -173,6 +177,8 @@ class EngineInfo:
     new_host_restores: Callable[[Mapping[str, Value], Manifest], Sequence[Mapping[str, Value]]] | None = None
     shares: bool = False
     prefers_dump: bool = False
+    archives: Callable[[Mapping[str, Value]], bool] | None = None
+    expects_recovery: Callable[[Mapping[str, Value]], bool] | None = None
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """Return whether the engine supports `wanted`, according to `capabilities`.

@@ -289,7 +289,7 @@ class EngineSpec(PluginSpec):
     def recovery_window(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> RecoveryWindow | None:
-        """Say from when to when `recover` can work, for ``hasteward triage`` and ``doctor``.
+        """Say from when to when `recover` can work, for ``hasteward triage``, ``doctor`` and ``get status``.
 
         MUST NOT change anything, and MUST be quick: it need not read the logs. Return None if this kind of
         data has no logs. Raise Refused if there is no window, with what to do as the hint; its code is

@@ -42,6 +42,9 @@ class RecoveryOptions:
     Backups are dated by the clock of the machine that made them. `later_backups` returns the backups dated
     after `target.time`, oldest first. An engine that knows on which side of the target a backup really lies
     passes the backup's id to `flag_earlier` or `flag_later`.
+
+    `monitoring` means that ``get status`` or the operator asks `recovery_window`, and does so often. The
+    engine then SHOULD judge only the newest backup, and leave out a problem that its triage reports.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -55,6 +58,7 @@ class RecoveryOptions:
     later_backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
     flag_later: Callable[[str], None] = field(default=lambda _: None, compare=False)
     compares: bool = False
+    monitoring: bool = False
 
     @property
     def saves(self) -> bool:

@@ -21,11 +21,13 @@ from hasteward.scheduling.evidence import (
     InterruptedRepair,
     NearlyFull,
     Obstacle,
+    PointInTime,
     Promised,
     Scheduled,
     Triaged,
     Uncovered,
 )
+from hasteward.scheduling.point_in_time import NO_POSITION, needs_attention
 from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, find_breach, utc_minute
 from hasteward.scheduling.renamed_fields import keep_old_field_names
 
@@ -35,6 +37,7 @@ GAP = "gap"
 SPACE = "space"
 REPAIR = "repair"
 SCRATCH = "scratch"
+RECOVERY = "recovery"
 
 #: codes of reasons
 FAILOVER_OFF = "repair.paused"
@@ -43,7 +46,11 @@ ABANDONED = "scratch.abandoned"
 DAMAGED = "check.damaged"
 DIFFERS = "verify.differs"
 FULL = "repository.space"
+RECOVERY_LOST = "recovery.lost"
+RECOVERY_UNREAD = "recovery.unread"
 _SUMMARIES = {
+    RECOVERY_LOST: "no point-in-time recovery",
+    RECOVERY_UNREAD: "point-in-time recovery is unknown",
     DAMAGED: "backups are damaged",
     DIFFERS: "backup differs when restored",
     SHRUNK: "backup has shrunk",
@@ -81,6 +88,8 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
     facts = list(facts)
     candidates: list[tuple[Fact, Reason]] = []
     for fact in facts:
+        if isinstance(fact, PointInTime) and not needs_attention(fact, facts):
+            continue
         candidates += [(fact, reason) for reason in _reasons(fact, now)]
     unique: dict[tuple[str, ...], Reason] = {}
     for fact, reason in candidates:
@@ -181,6 +190,8 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a ca
             yield _repair_reason(fact, now)
         case AbandonedScratch():
             yield _scratch_reason(fact, now)
+        case PointInTime():
+            yield _recovery_reason(fact, now)
         case Triaged() | Uncovered():
             pass
 
@@ -267,6 +278,23 @@ def _scratch_reason(fact: AbandonedScratch, now: datetime) -> Reason:
         summary="scratch cluster was left",
         next=_command_line(f"discard {fact.name}", fact.flags),
         item=fact.name,
+    )
+
+
+def _recovery_reason(fact: PointInTime, now: datetime) -> Reason:
+    """Return the reason for a point-in-time recovery that somebody relies on, but that is not possible."""
+    code = RECOVERY_UNREAD if fact.unread else RECOVERY_LOST
+    hints = (fact.hint, f"if point-in-time recovery is not needed, set {fact.opt_out}")
+    return Reason(
+        about=RECOVERY,
+        repository="",
+        since=now,
+        code=code,
+        text=fact.text,
+        summary=_SUMMARIES[code],
+        next=_command_line("doctor", fact.flags),
+        hint="\n".join(filter(None, hints)),
+        unread=fact.unread,
     )
 
 
@@ -412,6 +440,8 @@ def _gap_summary(gap: BackupGap) -> str:
         return f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
     if gap.code == FORKED:
         return "backups of two branches"
+    if gap.code == NO_POSITION:
+        return _SUMMARIES[RECOVERY_LOST]
     if gap.code == VANISHED:
         return "backups have vanished"
     if gap.lost and gap.subject:

@@ -144,6 +144,25 @@ class AbandonedScratch:
     flags: str
 
 
+@dataclass(frozen=True, slots=True)
+class PointInTime:
+    """The present of a cluster cannot be recovered, for the reason in `code`, `text` and `hint`.
+
+    `wanted` is the user's setting, or None without one; if it is False, nothing was checked. `opt_out` names
+    that setting. `configured` means that an archive or an option was set up for such a recovery. With
+    `unread`, it is only unknown whether the present can be recovered.
+    """
+
+    code: str
+    text: str
+    hint: str
+    flags: str
+    opt_out: str
+    wanted: bool | None = None
+    configured: bool = False
+    unread: bool = False
+
+
 Fact = (
     InterruptedRepair
     | AbandonedScratch
@@ -156,6 +175,7 @@ Fact = (
     | NearlyFull
     | Obstacle
     | Uncovered
+    | PointInTime
 )
 
 

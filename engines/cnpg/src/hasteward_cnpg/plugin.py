@@ -149,6 +149,7 @@ class CnpgEngine(EngineSpec):
             features=frozenset(Feature),
             dropped_tables=True,
             shares=True,
+            archives=lambda _options: True,
         )
 
     @hookimpl
@@ -336,12 +337,12 @@ class CnpgEngine(EngineSpec):
         self,
         context: EngineContext,
         cluster: ClusterRef,
-        options: RecoveryOptions,  # noqa: ARG002  the hook's signature
+        options: RecoveryOptions,
     ) -> RecoveryWindow | None:
         """Return the period to which the cluster can be recovered, from the end of the oldest base backup."""
         from hasteward_cnpg.recover.window import window
 
-        return window(context, cluster)
+        return window(context, cluster, monitoring=options.monitoring)
 
     @hookimpl
     def drill(

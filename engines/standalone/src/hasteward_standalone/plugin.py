@@ -94,6 +94,8 @@ class StandaloneEngine(EngineSpec):
             name="standalone",
             title="bare database containers, servers and directories",
             kind=kind_of,
+            archives=lambda options: options.get("db_type") == "postgres",
+            expects_recovery=lambda options: bool(options.get("binlog_lock")),
             services=tuple(
                 f"{name}.service" for name in ("postgresql", "mariadb", "mysql", "mysqld", "mongod")
             ),

@@ -135,6 +135,7 @@ class Listings:
         self._run = run
         self._stall_seconds = seconds
         self._by_location: dict[str, RepositoryContents] = {}
+        self._requests: dict[str, RepositoryRequest] = {}
 
     def read(self, requests: Iterable[RepositoryRequest]) -> list[RepositoryContents]:
         """Return the contents of the repositories, reading in parallel those that are not cached yet.
@@ -147,12 +148,17 @@ class Listings:
         for request in reversed(readable):
             if request.location not in self._by_location:
                 uncached[request.location] = request
+        self._requests |= uncached
         contents = map_in_threads(list(uncached.values()), self._read_repository, AT_ONCE)
         self._by_location.update(zip(uncached, contents, strict=True))
         return [self._by_location[request.location] for request in readable]
 
     def __iter__(self) -> Iterator[RepositoryContents]:
         return iter(self._by_location.values())
+
+    def request_for(self, contents: RepositoryContents) -> RepositoryRequest:
+        """Return the request with which to read more from a repository that was listed here."""
+        return replace(self._requests[contents.location], stall_seconds=self._stall_seconds)
 
     def _read_repository(self, request: RepositoryRequest) -> RepositoryContents:
         return contents_of(

@@ -13,7 +13,7 @@ from hasteward.cli.catalog import plugin_settings
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import CLUSTER, CONTAINERS, ENGINE, NAME, NAMESPACE, SELECTION, VIA
 from hasteward.cli.shared.hooks import AROUND_BACKUP
-from hasteward.cli.shared.selection import MAY_SHRINK
+from hasteward.cli.shared.selection import MAY_SHRINK, POINT_IN_TIME
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
@@ -34,7 +34,9 @@ if TYPE_CHECKING:
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {setting.name: setting for setting in CLUSTER if setting.in_file or setting is VIA}
-CLUSTER_SETTINGS |= {setting.name: setting for setting in (*SELECTION, MAY_SHRINK, *AROUND_BACKUP)}
+CLUSTER_SETTINGS |= {
+    setting.name: setting for setting in (*SELECTION, MAY_SHRINK, POINT_IN_TIME, *AROUND_BACKUP)
+}
 #: the settings that tell clusters of the same name apart
 _LOCATION_SETTINGS = ("engine", "namespace", "context", "kubeconfig", "via")
 
@@ -205,7 +207,7 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
     """
     engines = engine_settings(run.plugins.options)
     values = cluster_values(table, engines) if table.name else {}
-    accepted = (*CLUSTER, *SELECTION, MAY_SHRINK, *AROUND_BACKUP)
+    accepted = (*CLUSTER, *SELECTION, MAY_SHRINK, POINT_IN_TIME, *AROUND_BACKUP)
     return Inputs(resolve_job(accepted, values, os.environ, table.file, engines), run)
 
 

@@ -39,6 +39,14 @@ MAY_SHRINK = per_run(
     " top-level files or directories. They are still backed up. May be repeated.",
     metavar="PATTERN",
 )
+POINT_IN_TIME = per_run(
+    "point_in_time",
+    Kind.BOOLEAN,
+    "If true, `get status` and notifications report when the cluster has no point-in-time recovery. If false,"
+    " that is not checked. Default: reported if a WAL archive, `binlog_lock` or a native verify is set up.",
+    default=None,
+    has_flag=False,
+)
 TABLE = per_run(
     "table",
     Kind.TEXT,

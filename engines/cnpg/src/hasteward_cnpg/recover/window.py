@@ -99,11 +99,12 @@ def usable_backups(
     )
 
 
-def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
+def window(context: EngineContext, cluster: ClusterRef, *, monitoring: bool = False) -> RecoveryWindow:
     """Return the period to which the cluster can be recovered: from its oldest usable base backup until now.
 
     The period reaches the present because a recovery first has the primary archive its newest WAL. So it is
-    an error if archiving fails or no primary answers.
+    an error if archiving fails or no primary answers. With `monitoring` it is not: triage reports both, and
+    tolerates an archiver that only retries.
     """
     body = cluster_body(context, cluster)
     archive = require_archive(cluster, body)
@@ -119,6 +120,8 @@ def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
             code="recovery.no_base_backup",
         )
     earliest = backups[0].earliest
+    if monitoring:
+        return RecoveryWindow(str(archive), earliest, live.now if live else earliest)
     begins = f"{archive} begins at {in_utc(earliest)}"
     if not live:
         raise RunFailed(f"{begins}, but its end is unknown without a primary", code="recovery.window")

@@ -11,7 +11,7 @@ from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
 from hasteward.cli.shared.hooks import AROUND_BACKUP
 from hasteward.cli.shared.output import is_verbose
-from hasteward.cli.shared.selection import MAY_SHRINK
+from hasteward.cli.shared.selection import MAY_SHRINK, POINT_IN_TIME
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -194,6 +194,7 @@ COMMAND = Command(
         SAVE_CONFIG,
         *SELECTION,
         MAY_SHRINK,
+        POINT_IN_TIME,  # for the configuration that is saved with the backup
         *AROUND_BACKUP,
         *CLUSTER,
         *REPOSITORY,

@@ -22,6 +22,7 @@ from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 from hasteward_commands.fleet.results import FleetClusterData
 from hasteward_commands.fleet.settings import repositories_of, stall_seconds
 from hasteward_commands.repositories.command import configured_repositories
+from hasteward_commands.status.point_in_time import recovery_of_named
 from hasteward_commands.status.results import ClusterStatusData
 from hasteward_commands.verify.archive_failures import failure_on_machine
 
@@ -48,6 +49,7 @@ class LocalMachine:
         self._evidence = list(_broken_plugins(self._run.plugins))
         self._summaries: dict[ClusterData, list[FleetClusterData]] = {}
         self.named: dict[str, ClusterRequest] = {}
+        self._named_inputs: dict[str, Inputs] = {}
         try:
             self._read_named_clusters(inputs)
         except HastewardError as error:
@@ -83,6 +85,7 @@ class LocalMachine:
             request = inputs_or_error.cluster()
             if self._fleet.shows(request.cluster):
                 self.named[name] = request
+                self._named_inputs[name] = inputs_or_error
         if file.tables.get("jobs"):
             self._run.plugins.require("jobs", "judging the jobs of the configuration file")
 
@@ -116,6 +119,7 @@ class LocalMachine:
                 evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
                 self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
+        evidence += recovery_of_named(self._run, self._named_inputs, self._listings)
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def with_last_backup(self, row: ClusterStatusData) -> ClusterStatusData:

@@ -12,6 +12,7 @@ from hasteward.app.output.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
 from hasteward.scheduling.evidence import Evidence, Fact
+from hasteward.scheduling.point_in_time import recovery_notes
 
 UNLISTED = "status.unlisted"
 
@@ -20,8 +21,8 @@ UNLISTED = "status.unlisted"
 class ReasonData(Result):
     """Why a person is needed. `cluster` is null if it is about `repository` alone, or about the machine.
 
-    `about` is health, repair, scratch, gap, space, policy, timer, repository, or the command of a job;
-    `code` is stable.
+    `about` is health, repair, scratch, gap, recovery, space, policy, timer, repository, or the command of a
+    job; `code` is stable.
     `summary` says in a few words what has happened, `message` why, and `next` is one command. `lastGood` is
     the time of the last run that succeeded, or of the last backup without the gap. With `unread`, nothing is
     known to be wrong, but evidence is missing. `gap` is the id of the gap that it is about, if any.
@@ -49,13 +50,39 @@ class UncoveredData(Result):
     next: str
 
 
+@dataclass(frozen=True, slots=True)
+class NoteData(Result):
+    """What is worth knowing about a cluster, but needs no attention, because nobody has asked for more."""
+
+    cluster: ClusterData
+    code: str
+    summary: str
+    message: str
+    hint: str
+
+
+def notes_of(evidence: Iterable[Evidence]) -> tuple[NoteData, ...]:
+    """Return a note for each cluster that has no point-in-time recovery, and is not expected to."""
+    notes = []
+    for subject, facts in _facts_by_subject(evidence).items():
+        if isinstance(subject, ClusterRef):
+            cluster = ClusterData.of(subject)
+            for fact in recovery_notes(facts)[:1]:
+                notes.append(NoteData(cluster, fact.code, "no point-in-time recovery", fact.text, fact.hint))
+    return tuple(notes)
+
+
+def _facts_by_subject(evidence: Iterable[Evidence]) -> dict[ClusterRef | str, list[Fact]]:
+    facts: dict[ClusterRef | str, list[Fact]] = defaultdict(list)
+    for item in evidence:
+        facts[item.subject] += item.facts
+    return facts
+
+
 def reasons_of(evidence: Iterable[Evidence], now: datetime) -> tuple[ReasonData, ...]:
     """Assess each cluster and repository by all evidence on it. Return the reasons, the worst first."""
-    facts_by_subject: dict[ClusterRef | str, list[Fact]] = defaultdict(list)
-    for item in evidence:
-        facts_by_subject[item.subject] += item.facts
     reasons = []
-    for subject, facts in facts_by_subject.items():
+    for subject, facts in _facts_by_subject(evidence).items():
         reasons += [(subject, reason) for reason in attention_reasons(facts, now)]
     reasons.sort(key=lambda pair: rank(pair[1]))
     return tuple(_reason_data(subject, reason) for subject, reason in reasons)

@@ -26,8 +26,14 @@ from hasteward.scheduling.attention import HEALTH
 from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
 from hasteward_commands.status.health import check_health, check_health_with_timeout, published_health
 from hasteward_commands.status.leftovers import has_traces, leftover_facts
+from hasteward_commands.status.point_in_time import (
+    RecoveryCheck,
+    check_recovery,
+    recovery_of_listed,
+    wanted_by,
+)
 from hasteward_commands.status.promises import read_promises, timetables
-from hasteward_commands.status.reasons import UNLISTED, UncoveredData, reasons_of
+from hasteward_commands.status.reasons import UNLISTED, UncoveredData, notes_of, reasons_of
 from hasteward_commands.status.results import ClusterStatusData, StatusData, UnlistedData
 from hasteward_commands.triage.state import TriageState
 from hasteward_commands.verify.archive_failures import failure_on_object
@@ -156,6 +162,7 @@ class StatusRequest:
 
         evidence = [_coverage_evidence(cluster, policy) for _, cluster, policy in listed]
         evidence += promises.evidence
+        evidence += map_in_threads(listed, partial(self._recovery_evidence, run, search), self.at_once)
         evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for cluster in clusters]
         for cluster, row in zip(clusters, rows, strict=True):
             # Looking for the leftovers of dead runs costs API calls, so it needs a suspicion.
@@ -173,6 +180,17 @@ class StatusRequest:
         request = search.request(engine, cluster)
         row = published_health(cluster) if self.published else check_health(run, request, engine, cluster)
         return replace(row, policy=policy, kind=run.plugins.kind(engine.info.name, request.options))
+
+    def _recovery_evidence(self, run: Execution, search: Search, listed: _ListedCluster) -> Evidence:
+        """Return whether a cluster in Kubernetes has point-in-time recovery, as checked or published."""
+        engine, cluster, _ = listed
+        check = RecoveryCheck.published(cluster)
+        if not (self.published or cluster.paused or cluster.problem):
+            world = replace(run.world, loaded=run.plugins)
+            check = check_recovery(world, search.request(engine, cluster), wanted=wanted_by(cluster)).after(
+                check
+            )
+        return Evidence(cluster.cluster, recovery_of_listed(cluster, check))
 
     def _add_named_clusters(
         self, run: Execution, listed: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
@@ -324,6 +342,7 @@ def _complete_status(
         clusters=tuple(rows),
         reasons=reasons_of(evidence, data.time),
         uncovered=_uncovered_rows(evidence, scheduled),
+        notes=notes_of(evidence),
     )
 
 

@@ -10,7 +10,7 @@ from hasteward.app.output.promises import BrokenData, ClusterPolicyData
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.fleet.results import FleetData
-from hasteward_commands.status.reasons import ReasonData, UncoveredData
+from hasteward_commands.status.reasons import NoteData, ReasonData, UncoveredData
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,8 @@ class UnlistedData(Result):
 class StatusData(Result):
     """All clusters, by namespace and name. `time` is the time of the triage.
 
-    `reasons` are all that needs attention, the worst first. `uncovered` does not change the exit status.
+    `reasons` are all that needs attention, the worst first. `uncovered` and `notes` do not change the exit
+    status.
 
     `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
     be judged; it is empty if they could.
@@ -77,6 +78,7 @@ class StatusData(Result):
     fleet: FleetData | None = None
     reasons: tuple[ReasonData, ...] = ()
     uncovered: tuple[UncoveredData, ...] = ()
+    notes: tuple[NoteData, ...] = ()
 
     @property
     def status(self) -> ExitCode:

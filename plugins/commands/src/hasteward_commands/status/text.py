@@ -57,6 +57,7 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     yield from _reason_lines(reasons, data, paint)
     yield from _policy_warnings(data, paint)
     yield from _uncovered_lines(data, paint)
+    yield from _note_lines(data, paint)
     yield from _unlisted_lines(data, paint)
 
 
@@ -66,6 +67,15 @@ def _uncovered_lines(data: StatusData, paint: Paint) -> Iterable[str]:
         for uncovered in group:
             yield f"{paint.warn('not covered')} {uncovered.name}: {uncovered.message}"
         yield from indented_hint(command)
+
+
+def _note_lines(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a line for each note. Notes with the same remedy share it."""
+    by_hint = sorted(data.notes, key=lambda note: note.hint)
+    for hint, group in groupby(by_hint, lambda note: note.hint):
+        for note in group:
+            yield f"{paint.dim(note.summary)} {note.cluster.namespace}/{note.cluster.name}: {note.message}"
+        yield from indented_hint(hint)
 
 
 def _unlisted_lines(data: StatusData, paint: Paint) -> Iterable[str]:

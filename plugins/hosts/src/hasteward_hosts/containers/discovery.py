@@ -36,7 +36,8 @@ _SELECTION = {
     "exclude-table-data": "exclude_table_data",
     "may-shrink": "may_shrink",
 }
-_LABELS = {"policy", "exclude", *_SELECTION}
+_BOOLEANS = {"true": True, "false": False}
+_LABELS = {"policy", "exclude", "point-in-time", *_SELECTION}
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,6 +230,8 @@ class Containers:
         for key, value in given.items():
             if value:
                 values[key] = list(value) if isinstance(value, tuple) else value
+        if wanted := container.label("point-in-time"):
+            values["point_in_time"] = _BOOLEANS.get(wanted.lower(), wanted)
         table = replace(table, values=values | {"engine": engine, "via": via})
         self._warn_of_unknown_labels(container, use)
         seen = SeenContainer(name, container.name, use.what, "running", table)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.app import traits
 from hasteward.app.storage.contents import Listings
+from hasteward.cli.inference.clusters import named_clusters
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.optional import provides
@@ -19,6 +20,7 @@ from hasteward.scheduling.attention import attention_reasons, breaks_promise
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward_commands.status.point_in_time import recovery_of_named
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.evidence import job_evidence
 from hasteward_hosts.jobs.results import why_skipped
@@ -53,13 +55,14 @@ class Gauges:
     def read_repositories(self, inputs: Inputs, now: datetime) -> None:
         """Start a background reading of the repositories if a job has ended or an hour has passed.
 
-        It looks for gaps, damage and lack of space. No job waits for it.
+        It looks for gaps, damage, lack of space and lost point-in-time recovery. No job waits for it.
         """
 
         def read() -> None:
             listings = Listings(inputs.execution, _STALL_SECONDS)
             evidence = list(job_evidence(inputs, listings))
             evidence += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
+            evidence += recovery_of_named(inputs.execution, _valid_clusters(inputs), listings)
             self._last_reading = now, evidence
 
         if now >= (self._next_reading or now) and not self._reader.is_alive():
@@ -159,6 +162,14 @@ class Gauges:
                 self._metrics.forget(subject)
         self._subjects = set(reasons)
         self._metrics.stepped()
+
+
+def _valid_clusters(inputs: Inputs) -> dict[str, Inputs]:
+    """Return the inputs of the configured clusters by name. An invalid cluster's jobs fail by themselves."""
+    with suppress(HastewardError):
+        clusters = named_clusters(inputs).items()
+        return {name: cluster for name, cluster in clusters if not isinstance(cluster, HastewardError)}
+    return {}
 
 
 def _subject_of(entry: PlannedJob, file: Jobs) -> Subject:

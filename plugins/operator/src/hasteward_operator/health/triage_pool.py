@@ -5,22 +5,30 @@ from __future__ import annotations
 import queue
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from hasteward.app.execution import Finished
 from hasteward.app.run import run
 from hasteward.app.world import World
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.request import ClusterRequest
+from hasteward_commands.status.point_in_time import RecoveryCheck, check_recovery
 from hasteward_commands.triage.request import TriageRequest
 
 
 @dataclass(frozen=True, slots=True)
 class FinishedTriage:
-    """A triage that has ended."""
+    """A triage that has ended, with the check of the cluster's point-in-time recovery."""
 
     cluster: ClusterRef
     finished: Finished
+    recovery: RecoveryCheck = field(default_factory=RecoveryCheck)
+
+
+@dataclass(frozen=True, slots=True)
+class _WaitingTriage:
+    request: ClusterRequest
+    wants_recovery: bool | None
 
 
 class TriagePool:
@@ -30,17 +38,20 @@ class TriagePool:
         """Start `size` threads. They call `notify` after each triage, to wake the operator's main loop."""
         self._world = world
         self._notify = notify
-        self._waiting: queue.SimpleQueue[ClusterRequest | None] = queue.SimpleQueue()
+        self._waiting: queue.SimpleQueue[_WaitingTriage | None] = queue.SimpleQueue()
         self._ended: queue.SimpleQueue[FinishedTriage] = queue.SimpleQueue()
         self._running: set[ClusterRef] = set()
         for _ in range(size):
             threading.Thread(target=self._work, name="triage", daemon=True).start()
 
-    def start(self, request: ClusterRequest) -> None:
-        """Triage a cluster as soon as a thread is free, unless its triage has already been started."""
+    def start(self, request: ClusterRequest, *, wants_recovery: bool | None = None) -> None:
+        """Triage a cluster as soon as a thread is free, unless its triage has already been started.
+
+        `wants_recovery` is what the cluster's annotations say about point-in-time recovery.
+        """
         if request.cluster not in self._running:
             self._running.add(request.cluster)
-            self._waiting.put(request)
+            self._waiting.put(_WaitingTriage(request, wants_recovery))
 
     def ended(self) -> list[FinishedTriage]:
         """Return the triages that have ended since the last call. Their clusters can be triaged again."""
@@ -57,9 +68,11 @@ class TriagePool:
 
     def _work(self) -> None:
         """Run waiting triages in this thread, until `close` puts None into the queue."""
-        while (request := self._waiting.get()) is not None:
+        while (waiting := self._waiting.get()) is not None:
+            request = waiting.request
             # without `warn`, because checking the privileges would send a request for each privilege
             finished = run(TriageRequest(request, warn=False), world=self._world, part_of="serve")
-            self._ended.put(FinishedTriage(request.cluster, finished))
+            recovery = check_recovery(self._world, request, wanted=waiting.wants_recovery)
+            self._ended.put(FinishedTriage(request.cluster, finished, recovery))
             self._notify()
         self._waiting.put(None)  # for the next thread

@@ -14,6 +14,7 @@ from hasteward.scheduling.promise import PATIENCE
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.timers import Timers
+from hasteward_commands.status.point_in_time import wanted_by
 from hasteward_commands.triage.request import TriageData
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
@@ -75,7 +76,8 @@ class TriageSchedule:
     def start(self, now: datetime) -> None:
         """Start the triages that are due."""
         for cluster in self._timers.expired(now):
-            self._pool.start(self.managed[cluster].request)
+            managed = self.managed[cluster]
+            self._pool.start(managed.request, wants_recovery=wanted_by(managed.found))
 
     def repairs(self, now: datetime, queue: Queue) -> list[Task]:
         """Publish the results of the triages that have ended, and return the repairs to start.
@@ -105,6 +107,7 @@ class TriageSchedule:
         scheduled = policy.triage.next(now)
         self._timers.set(cluster, scheduled)
         self._announcer.triaged(managed, triage.finished, now)
+        self._announcer.recovery_checked(managed, triage.recovery)
         if triage.finished.error is not None or not triage.finished.data.healthy:
             self.dead_runs.read_soon(cluster)
         if triage.finished.error is not None or policy.mode is not Mode.REPAIR:

@@ -49,6 +49,7 @@ SETTINGS = (
     "restore-to",
     "accept-gaps",
     "may-shrink",
+    "point-in-time",
 )
 #: used if a schedule is invalid
 _FALLBACK_SCHEDULES = {"backup": "H H * * *", "triage": "H/15 * * * *"}
@@ -196,6 +197,7 @@ def cluster_policy(
         reader.problems.append(f"BackupPolicy {name}: no repository is set, so no backups are made")
         reader.mark_last_as_gap("policy.no_repository")
     selection = _selection(reader)
+    reader.flag("point-in-time")  # only validated here; the check of recovery reads it
     reader.find_misspelt()
     return ClusterPolicy(
         policy=name,

@@ -27,6 +27,7 @@ from hasteward.scheduling.attention import (
     GAP,
     HEALTH,
     INTERRUPTED,
+    RECOVERY,
     SPACE,
     Reason,
     breaks_promise,
@@ -38,6 +39,7 @@ from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_commands.status.leftovers import DeadRuns
+from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_listed, wanted_by
 from hasteward_commands.triage.state import TriageState, state_and_reason
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
@@ -83,6 +85,7 @@ _EVENTS_BY_TOPIC = {
     STATUS: "StatusNotWritten",
     GAP: "BackupGap",
     SPACE: "NearlyFull",
+    RECOVERY: "RecoveryLost",
 }
 _DEAD_RUN_EVENTS = {
     FAILOVER_OFF: "FailoverOff",
@@ -200,6 +203,8 @@ class Announcer:
         self._not_repaired: dict[ClusterRef, str] = {}
         #: what dead runs have left on each cluster; its annotations may be older
         self._dead_runs: dict[ClusterRef, list[Fact]] = {}
+        #: the last check of each cluster's point-in-time recovery; its annotations may be older
+        self._recovery: dict[ClusterRef, RecoveryCheck] = {}
         # Start the metric that shows how long ago the leader has last made progress.
         metrics.stepped()
 
@@ -271,6 +276,7 @@ class Announcer:
             self._not_repaired,
             self._triage_results,
             self._recent,
+            self._recovery,
         ):
             by_cluster.pop(cluster, None)
 
@@ -373,6 +379,27 @@ class Announcer:
         is_current = managed.policy.active and managed.policy.triage and state in _TRIAGE_EVENTS
         return [Triaged(state, reason, managed.found.cluster.flags)] if is_current else []
 
+    def recovery_checked(self, managed: ManagedCluster, check: RecoveryCheck) -> None:
+        """Record whether a cluster has point-in-time recovery, and update its annotation if that differs."""
+        cluster = managed.found.cluster
+        earlier = self._last_recovery_check(managed)
+        # Once the user has declined it, a former archive is forgotten.
+        latest = check if wanted_by(managed.found) is False else check.after(earlier)
+        self._recovery[cluster] = latest
+        if latest != earlier:
+            self._health_changed.add(cluster)
+        if latest != RecoveryCheck.published(managed.found):
+            self._annotate(managed.found, latest.annotations)
+
+    def recovery_facts(self, managed: ManagedCluster) -> tuple[Fact, ...]:
+        """Return the last check of point-in-time recovery; nothing if no triage keeps it up to date."""
+        if not (managed.policy.active and managed.policy.triage):
+            return ()
+        return recovery_of_listed(managed.found, self._last_recovery_check(managed))
+
+    def _last_recovery_check(self, managed: ManagedCluster) -> RecoveryCheck:
+        return self._recovery.get(managed.found.cluster) or RecoveryCheck.published(managed.found)
+
     def update_dead_runs(self, managed: ManagedCluster, dead_runs: DeadRuns) -> None:
         """Record what dead runs have left on a cluster, and update its annotations if they differ.
 
@@ -398,7 +425,7 @@ class Announcer:
         return DeadRuns.published(managed.found).facts(managed.found, cluster.flags)
 
     def health_changed(self) -> set[ClusterRef]:
-        """Return the clusters whose `health` or `dead_run_facts` have changed since the last call."""
+        """Return the clusters whose health, dead runs or recovery have changed since the last call."""
         clusters = self._health_changed
         self._health_changed = set()
         return clusters

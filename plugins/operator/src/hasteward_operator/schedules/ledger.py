@@ -332,6 +332,7 @@ class Ledger:
         """Yield the facts about a cluster's health, dead runs, policy, promises and failed restore test."""
         yield from self._announcer.health(managed)
         yield from self._announcer.dead_run_facts(managed)
+        yield from self._announcer.recovery_facts(managed)
         yield from policy_facts(managed.policy, self._repositories.names, now)
         yield from cluster_facts(managed.found, managed.policy, records)
         yield from failure_on_object(managed.found)

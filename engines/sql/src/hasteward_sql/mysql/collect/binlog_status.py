@@ -38,6 +38,13 @@ def status_sql(server: Server) -> str:
     return "SHOW BINARY LOG STATUS" if renamed else "SHOW MASTER STATUS"
 
 
+def filter_option(status: Sequence[str]) -> str:
+    """Return the option that filters the binary log, or "". `status` is the row of `status_sql`."""
+    # The row has file, position, binlog_do_db and binlog_ignore_db.
+    filters = zip(("binlog_do_db", "binlog_ignore_db"), status[2:], strict=False)
+    return next((option for option, schemas in filters if schemas), "")
+
+
 def grant_sql(server: Server, privileges: Sequence[str]) -> str:
     """Return the statement that gives our user these global privileges."""
     user, host = server.privileges.account or (server.user, "%")

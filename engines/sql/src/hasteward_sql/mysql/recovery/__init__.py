@@ -47,9 +47,9 @@ from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.base_backups import dump_time, earliest_recovery_time, usable_dumps
 from hasteward_sql.mysql.recovery.base_choice import (
+    check_format,
     choose_base,
     events_after,
-    log_format,
     revised_route,
     selected_doubts,
 )
@@ -57,6 +57,7 @@ from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.binlog.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.initial_doubts import read_start
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
+from hasteward_sql.mysql.recovery.monitoring import newest_window
 from hasteward_sql.mysql.recovery.replay import replay, store_events
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
 from hasteward_sql.mysql.recovery.scratch_server import (
@@ -84,8 +85,10 @@ def window(
     """
     if server.galera or server.release < OLDEST:
         return None
+    if options.monitoring:
+        return newest_window(context, server, options)
     logs = find_logs(context, server)
-    _check_format(logs, force=False)
+    check_format(logs, force=False)
     bases = list(islice(usable_dumps(logs, options), _WINDOW_DUMPS))
     first = min(earliest_recovery_time(logs, base.manifest) for base in bases)
     start = read_start(logs, bases[0])
@@ -124,7 +127,7 @@ def recover(
     else:
         # A recovery whose result is neither restored nor compared only warns of an unsafe log format.
         force = options.force or not options.saves
-    doubts = _check_format(logs, force=force)
+    doubts = check_format(logs, force=force)
     base, route = choose_base(logs, options)
     route.doubts += doubts
     plan = Plan("", ())
@@ -198,17 +201,6 @@ def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
             f"a {logs.server.flavour} in a pod is recovered on this machine, which needs its programs",
             hint="--programs /usr/sbin   # the folder with mariadbd or mysqld of the same version",
         )
-
-
-def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
-    """Raise Refused if the server logs only statements. With `force`, return that as a warning instead."""
-    if log_format(logs) != "STATEMENT":
-        return []
-    text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
-    if not force:
-        hint = "set binlog_format to MIXED or ROW, and make a backup; --force replays these logs anyway"
-        raise Refused(text, hint=hint, code="recovery.log_format")
-    return [text]
 
 
 def _scratch_host(server: Server) -> HostRef:

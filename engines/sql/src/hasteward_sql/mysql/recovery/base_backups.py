@@ -91,8 +91,8 @@ class _BaseSearch:
         refusal can suggest the right backup. Core knows only the time by the client's clock.
         """
         manifest, target = source.manifest, self.options.target
-        unfit = _why_unfit(manifest, target)
-        reason = unfit or _why_not_continued(self.logs, manifest, self.identifiers)
+        unfit = why_unfit(manifest, target)
+        reason = unfit or why_not_continued(self.logs, manifest, self.identifiers)
         if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
             self.too_late.add(source.snapshot_id)
             self.options.flag_later(source.snapshot_id)
@@ -127,7 +127,7 @@ class _BaseSearch:
         return cursor.time >= int(moment)
 
 
-def _why_unfit(manifest: Manifest, target: RecoveryTarget) -> str:
+def why_unfit(manifest: Manifest, target: RecoveryTarget) -> str:
     """Return why the manifest alone rules this backup out as the base of a recovery, or ""."""
     catalog = catalog_of(manifest)
     if manifest.selected.databases or manifest.selected.exclude_databases:
@@ -153,11 +153,14 @@ def _contains_transaction(manifest: Manifest, transaction_id: str) -> bool:
     return int(last_gtid.rpartition("-")[2]) >= int(transaction_id.rpartition("-")[2])
 
 
-def _why_not_continued(logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str]) -> str:
+def why_not_continued(
+    logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str], *, is_readable: bool = True
+) -> str:
     """Return why this server's binary logs do not continue the backup, or "" if they do.
 
     File names and GTIDs repeat after RESET MASTER and on other servers, so the server's identity and the
-    file's age are checked too. The host name is a last resort, because containers change it.
+    file's age are checked too. The host name is a last resort, because containers change it. The file's age
+    is known only if the log `is_readable`.
     """
     position = position_of(catalog_of(manifest))
     file, offset = position["file"], int(position["offset"])
@@ -171,8 +174,7 @@ def _why_not_continued(logs: BinaryLogs, manifest: Manifest, identifiers: dict[s
         return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
     if not logs.sizes.get(file):
         return f"needs {file}, which was purged or removed"
-    if not logs.has_position(file, offset, position["gtid"]) or logs.created_at(
-        file
-    ) >= earliest_recovery_time(logs, manifest):
+    is_cut = not logs.has_position(file, offset, position["gtid"])
+    if is_cut or (is_readable and logs.created_at(file) >= earliest_recovery_time(logs, manifest)):
         return f"does not fit {file}, which was truncated or reset (RESET MASTER)"
     return ""

@@ -184,6 +184,17 @@ def log_format(logs: BinaryLogs) -> str:
     return read_global_variables(logs.context, logs.server, "binlog_format")["binlog_format"]
 
 
+def check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
+    """Raise Refused if the server logs only statements. With `force`, return that as a warning instead."""
+    if log_format(logs) != "STATEMENT":
+        return []
+    text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
+    if not force:
+        hint = "set binlog_format to MIXED or ROW, and make a backup; --force replays these logs anyway"
+        raise Refused(text, hint=hint, code="recovery.log_format")
+    return [text]
+
+
 def events_after(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
     """Yield all events that were logged after the position of the backup."""
     position = position_of(catalog_of(base.manifest))

@@ -26,6 +26,7 @@ from hasteward import (
     RunFailed,
     ScratchLocation,
     Step,
+    Untried,
     Warned,
     capture,
     download,
@@ -68,7 +69,14 @@ def window(context: EngineContext, server: Server) -> RecoveryWindow:
     Raises Refused if the archiver fails, if a repository cannot be read, or if a recovery would endanger the
     live server.
     """
-    live = _read_archived_server(context, server)
+    try:
+        live = _read_archived_server(context, server)
+    except Untried as error:
+        # If the archiver fails too, the repository is not just unreadable for this user.
+        if read_wal_state(context, server.login).failing:
+            text = f"the archiver fails, and {error.message}"
+            raise Refused(text, hint=error.hint, code="recovery.archiver") from error
+        raise
     earliest = live.backups[0].earliest
     state = live.state
     if state.failing:

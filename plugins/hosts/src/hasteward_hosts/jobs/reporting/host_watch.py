@@ -20,7 +20,9 @@ from hasteward.config.resolve import Settings, resolve_job
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.attention import RECOVERY, RECOVERY_UNREAD
 from hasteward.scheduling.evidence import Evidence, Obstacle
+from hasteward.scheduling.point_in_time import NO_POSITION
 from hasteward_commands.status.command import COMMAND as STATUS_COMMAND
 from hasteward_commands.status.machine import LocalMachine
 from hasteward_commands.status.reasons import ReasonData, reasons_of
@@ -36,6 +38,7 @@ from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_dig
 #: how long a reason waits for a job that is running or due; a first backup may take many hours
 _WAIT_FOR_JOBS = timedelta(days=1)
 _FAILED = "status.failed"
+_RECOVERY_SCOPE = "(recovery)"
 
 
 class HostWatch:
@@ -69,14 +72,18 @@ class HostWatch:
         first_seen = {}
         # the scopes in which the lack of a part does not prove that an alarm is over
         undecided = {self._scope(reason.repository) for reason in status.reasons if reason.code == UNREAD}
+        if any(reason.code in {UNREAD, NO_POSITION} for reason in status.reasons):
+            # The check of recovery may have lacked the backups, or a gap now reports the same problem.
+            undecided.add(self._scope(_RECOVERY_SCOPE))
         for reason in self._reasons(status):
             if self._is_reported_elsewhere(reason) or self._is_unmounted(reason):
                 undecided.add(self._scope(reason.repository))
                 continue
-            part = replace(wording.alarm(reason), scope=self._scope(reason.repository))
+            scope = self._scope(_RECOVERY_SCOPE if reason.about == RECOVERY else reason.repository)
+            part = replace(wording.alarm(reason), scope=scope)
             first_seen[part.key] = last_check.since.get(part.key, self._now)
-            # a run may be putting it right, or may have stopped a service for its backup
-            may_end_soon = is_busy or self._is_about_to_run(reason)
+            # a run may be putting it right, or may have stopped a service for its backup; a server restarts
+            may_end_soon = is_busy or self._is_about_to_run(reason) or reason.code == RECOVERY_UNREAD
             if may_end_soon and self._now - first_seen[part.key] < _WAIT_FOR_JOBS:
                 undecided.add(part.scope)
             else:

@@ -14,7 +14,13 @@ from dataclasses import dataclass
 from typing import BinaryIO
 
 from hasteward import EngineContext, Refused, RunFailed, Untried, capture, download
-from hasteward_sql.mysql.collect.binlog_status import OLDEST, grant_sql, omits_replicated, status_sql
+from hasteward_sql.mysql.collect.binlog_status import (
+    OLDEST,
+    filter_option,
+    grant_sql,
+    omits_replicated,
+    status_sql,
+)
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.quoting import option_file, text_literal
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
@@ -260,7 +266,14 @@ def _size(row: list[str]) -> int:
 
 def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
     """List the server's binary logs. Raise unless they record all changes and can be read."""
-    is_mysql = server.flavour is Flavour.MYSQL
+    _require_logs(server, "REPLICATION SLAVE")
+    if server.flavour is Flavour.MYSQL:
+        _require_mysqlbinlog(context, server)
+    return list_logs(context, server)
+
+
+def _require_logs(server: Server, *more_privileges: str) -> None:
+    """Raise unless the server writes binary logs that can be replayed, and our user may list them."""
     if server.galera or server.release < OLDEST:
         raise Refused(
             "point-in-time recovery is for MariaDB and for MySQL 8.0 or newer, both without Galera",
@@ -271,17 +284,19 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
         raise Refused(
             "the server writes no binary log", hint=f"set log_bin {_SWITCH_ON}", code="recovery.off"
         )
-    monitor = "REPLICATION CLIENT" if is_mysql else "BINLOG MONITOR"
-    if missing := server.privileges.lacks([monitor, "REPLICATION SLAVE"]):
+    monitor = "REPLICATION CLIENT" if server.flavour is Flavour.MYSQL else "BINLOG MONITOR"
+    if missing := server.privileges.lacks([monitor, *more_privileges]):
         raise Untried(f"{server.user} may not read the binary logs", hint=grant_sql(server, missing))
-    if is_mysql:
-        _require_mysqlbinlog(context, server)
-    # The status row has file, position, binlog_do_db and binlog_ignore_db.
-    (now,), (_, _, *filters), *files = server.table(
+
+
+def list_logs(context: EngineContext, server: Server) -> BinaryLogs:
+    """List the server's binary logs, which may not be readable here. Raise unless they record all changes."""
+    _require_logs(server)
+    is_mysql = server.flavour is Flavour.MYSQL
+    (now,), status, *files = server.table(
         context, f"SELECT UNIX_TIMESTAMP(); {status_sql(server)}; SHOW BINARY LOGS"
     )
-    if any(filters[:2]):
-        option = "binlog_do_db" if filters[0] else "binlog_ignore_db"
+    if option := filter_option(status):
         raise Refused(
             f"the binary log is filtered by {option}, so it may lack changes to any schema",
             hint=f"remove {option} {_SWITCH_ON}",

@@ -1,0 +1,61 @@
+"""Checks that the newest backup and the binary logs lead to the present, cheaply, for ``get status``."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from hasteward import EngineContext, RecoveryOptions, RecoveryWindow, Refused, RestoreSource, Untried
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.identity import read_identifiers
+from hasteward_sql.mysql.recovery.base_backups import earliest_recovery_time, why_not_continued, why_unfit
+from hasteward_sql.mysql.recovery.base_choice import check_format
+from hasteward_sql.mysql.recovery.binlog.logs import find_logs, list_logs
+
+_BACK_UP = "remove the cause, and back up the whole server; recovery is possible from then on"
+
+
+def newest_window(context: EngineContext, server: Server, options: RecoveryOptions) -> RecoveryWindow:
+    """Return the period from the newest backup of all schemas until now, or raise Refused.
+
+    An older backup with a position does not count: it serves only until its logs expire. The logs need not be
+    readable here, because a recovery may use another login, and the programs of another machine.
+    """
+    try:
+        logs = find_logs(context, server)
+        is_readable = True
+    except Untried:
+        is_readable = False
+        try:
+            logs = list_logs(context, server)
+        except Untried:
+            _newest_base(options)  # without that privilege, MySQL's backups are known to have no position
+            raise
+    check_format(logs, force=False)
+    base = _newest_base(options)
+    identifiers = read_identifiers(context, server)
+    if reason := why_not_continued(logs, base.manifest, identifiers, is_readable=is_readable):
+        raise _unusable(base, reason)
+    first = earliest_recovery_time(logs, base.manifest)
+    last = max(first, logs.now)
+    return RecoveryWindow(
+        "the binary logs", datetime.fromtimestamp(first, UTC), datetime.fromtimestamp(last, UTC)
+    )
+
+
+def _newest_base(options: RecoveryOptions) -> RestoreSource:
+    """Return the newest backup of all schemas. Raise Refused if there is none, or if it has no position."""
+    for backup in options.backups():
+        selected = backup.manifest.selected
+        if selected.databases or selected.exclude_databases:
+            continue
+        if reason := why_unfit(backup.manifest, options.target):
+            raise _unusable(backup, reason)
+        return backup
+    raise Refused(
+        "there is no backup of all schemas", hint="back up the whole server", code="recovery.no_base"
+    )
+
+
+def _unusable(backup: RestoreSource, reason: str) -> Refused:
+    text = f"the newest backup, {backup.snapshot_id[:8]}, {reason}"
+    return Refused(text, hint=_BACK_UP, code="recovery.no_base")

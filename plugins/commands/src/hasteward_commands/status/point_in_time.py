@@ -1,0 +1,229 @@
+"""Ask a cluster's engine whether the present can be recovered, as evidence for ``get status``."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward.app.execution import Execution
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.recovery import untargeted_options
+from hasteward.app.state import StateFile
+from hasteward.app.threads import call_with_timeout, map_in_threads
+from hasteward.cli.shared.selection import POINT_IN_TIME
+from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
+from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.domain.snapshots.gaps import truncate_text
+from hasteward.ports.recovery import RecoveryOptions
+from hasteward.ports.request import Confirmation
+from hasteward.scheduling.evidence import Evidence, PointInTime
+
+if TYPE_CHECKING:
+    from hasteward.app.storage.contents import Listings
+    from hasteward.app.world import World
+    from hasteward.cli.inputs import Inputs
+    from hasteward.ports.context import RestoreSource
+    from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.request import ClusterRequest
+
+#: the annotation with which a user asks for point-in-time recovery, or declines it
+WANTED = "point-in-time"
+#: the annotation in which the operator publishes its last `RecoveryCheck`, as JSON
+PUBLISHED = "last-recovery-check"
+_OFF = "recovery.off"
+_CHECK_SECONDS = 60
+_MAX_TEXT_BYTES = 600
+_BOOLEANS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(
+    ("false", "no", "off", "0"), False
+)
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryCheck:
+    """Whether the present can be recovered. If it can, `code` is ""; otherwise it is the error's.
+
+    With `unread`, the error has only kept the check from finding out. `has_archive` means that somebody has
+    set up a WAL archive, now or before: to switch it off is one way to lose the recovery.
+    """
+
+    code: str = ""
+    text: str = ""
+    hint: str = ""
+    unread: bool = False
+    has_archive: bool = False
+
+    @classmethod
+    def published(cls, cluster: FoundCluster) -> RecoveryCheck:
+        """Read the operator's last check. Without a valid annotation, no problem is known."""
+        with suppress(ValueError, TypeError, KeyError, RecursionError):
+            stored = json.loads(cluster.annotation(PUBLISHED))
+            texts = (str(stored[name]) for name in ("code", "text", "hint"))
+            return cls(*texts, unread=bool(stored["unread"]), has_archive=bool(stored["has_archive"]))
+        return cls()
+
+    @property
+    def annotations(self) -> dict[str, str | None]:
+        """The annotation with which the operator publishes this check; None removes it."""
+        return {PUBLISHED: json.dumps(asdict(self)) if self != RecoveryCheck() else None}
+
+    def after(self, earlier: RecoveryCheck) -> RecoveryCheck:
+        """Return this check with what an earlier one knew. A known problem outlasts a check that failed."""
+        is_still_known = self.unread and earlier.code and not earlier.unread
+        latest = earlier if is_still_known else self
+        return replace(latest, has_archive=self.has_archive or earlier.has_archive)
+
+
+class _UnreadBackupsError(DependencyError):
+    """The check needs the cluster's backups, but their repository cannot be read here."""
+
+
+def check_recovery(
+    world: World, request: ClusterRequest, listings: Listings | None = None, *, wanted: bool | None
+) -> RecoveryCheck:
+    """Check whether the present of a cluster can be recovered. Never raises, and changes nothing.
+
+    `listings` show in which repository its backups are. `wanted` is the user's setting, if there is one.
+    """
+    if wanted is False:
+        return RecoveryCheck()
+    # a run of its own, because many clusters are checked at once, and its warnings are part of the answer
+    run = Execution("get status", world, Confirmation())
+    try:
+        check = call_with_timeout(partial(_check, run, request, listings, wanted=wanted), _CHECK_SECONDS)
+    except TimeoutError:
+        check = RecoveryCheck("recovery.window", f"no answer within {_CHECK_SECONDS} s", unread=True)
+    finally:
+        run.release()
+    text = truncate_text(run.recorder.clean(check.text), _MAX_TEXT_BYTES)
+    return replace(check, text=text, hint=run.recorder.clean(check.hint))
+
+
+def _check(
+    run: Execution, request: ClusterRequest, listings: Listings | None, *, wanted: bool | None
+) -> RecoveryCheck:
+    """Ask the engine for the window of recovery, and classify its answer."""
+    unsupported = RecoveryCheck(_OFF, "this kind of data has none") if wanted else RecoveryCheck()
+    archives = False
+    try:
+        engine = run.plugins.engine(request.cluster.engine)
+        layout = engine.layout(request.options)
+        if not (layout.recovers and engine.supports("recovery_window")):
+            return unsupported
+        if request.via is None and not (layout.recovers_in_pods or wanted):
+            return RecoveryCheck()
+        archives = engine.info.archives is not None and engine.info.archives(request.options)
+        context = run.context(request)
+        if engine.supports("skip_reason") and engine.hooks.skip_reason(
+            context=context, cluster=request.cluster
+        ):
+            return RecoveryCheck()  # a standby: the primary's machine checks the archive
+        options = _monitoring_options(run, request, listings)
+        window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
+    except _UnreadBackupsError:
+        return RecoveryCheck()  # that has its own reason, and the server's logs were found in order
+    except Exception as failure:  # noqa: BLE001  it must not hide the other clusters
+        error = as_hasteward_error(failure)
+        is_verdict = isinstance(error, Refused) and error.code.startswith("recovery.")
+        # Other errors, such as a failed login, say nothing about an archive.
+        has_logs = isinstance(error, Untried) or (is_verdict and error.code != _OFF)
+        return RecoveryCheck(
+            error.code, error.message, error.hint, unread=not is_verdict, has_archive=archives and has_logs
+        )
+    return RecoveryCheck(has_archive=archives) if window else unsupported
+
+
+def _monitoring_options(
+    run: Execution, request: ClusterRequest, listings: Listings | None
+) -> RecoveryOptions:
+    """Return options that give the engine the backups of the repository with the cluster's newest backup."""
+
+    def backups() -> Iterable[RestoreSource]:
+        repositories = list(listings or ())
+        name = str(request.cluster)
+        holding = [contents for contents in repositories if contents.backups.get(name)]
+        if listings and holding:
+            newest = max(holding, key=lambda contents: contents.backups[name][0].snapshot.time)
+            return untargeted_options(run, request, listings.request_for(newest)).backups()
+        if not repositories or any(contents.unread for contents in repositories):
+            raise _UnreadBackupsError("its backups cannot be read")
+        return ()
+
+    return RecoveryOptions(backups=backups, monitoring=True)
+
+
+def recovery_of_named(run: Execution, named: Mapping[str, Inputs], listings: Listings) -> list[Evidence]:
+    """Check the clusters of the configuration file, given by the names of their tables."""
+    world = replace(run.world, loaded=run.plugins)
+
+    def evidence_of(name: str) -> Evidence:
+        request = named[name].cluster()
+        setting = named[name].settings.resolved(POINT_IN_TIME.name).value
+        wanted = None if setting is None else bool(setting)
+        check = _with_remembered_archive(
+            request, check_recovery(world, request, listings, wanted=wanted), wanted=wanted
+        )
+        if not check.code and wanted is not False:
+            return Evidence(request.cluster, ())
+        flags = shlex.join(["-c", name]) if name else request.cluster.flags
+        fact = _fact(check, flags, f"{POINT_IN_TIME.name} = false in its config section", wanted=wanted)
+        if _options_expect_recovery(run, request):
+            fact = replace(fact, configured=True)
+        return Evidence(request.cluster, (fact,))
+
+    return map_in_threads(list(named), evidence_of)
+
+
+def _options_expect_recovery(run: Execution, request: ClusterRequest) -> bool:
+    """Return whether the cluster has an engine option that only serves point-in-time recovery."""
+    with suppress(HastewardError):
+        expects = run.plugins.engine(request.cluster.engine).info.expects_recovery
+        return expects is not None and expects(request.options)
+    return False
+
+
+def _with_remembered_archive(
+    request: ClusterRequest, check: RecoveryCheck, *, wanted: bool | None
+) -> RecoveryCheck:
+    """Remember on this machine that the cluster has had an archive, until the user declines recovery."""
+    file = StateFile("recovery", str(request.cluster), shlex.join(request.via.prefix if request.via else ()))
+    had_archive = bool(file.read().get("has_archive"))
+    has_archive = (had_archive or check.has_archive) and wanted is not False
+    if has_archive != had_archive:
+        with suppress(DependencyError):
+            file.write({"has_archive": has_archive})
+    return replace(check, has_archive=has_archive)
+
+
+def wanted_by(cluster: FoundCluster) -> bool | None:
+    """Return what the cluster's annotations say about point-in-time recovery; None if nothing."""
+    if _BOOLEANS.get(cluster.annotation("exclude").strip().lower()):
+        return False
+    return _BOOLEANS.get(cluster.annotation(WANTED).strip().lower())
+
+
+def recovery_of_listed(cluster: FoundCluster, check: RecoveryCheck) -> tuple[PointInTime, ...]:
+    """Return the check of a cluster in Kubernetes as a fact; nothing if there is nothing to say."""
+    wanted = wanted_by(cluster)
+    if cluster.paused or (not check.code and wanted is not False):
+        return ()
+    return (
+        _fact(check, cluster.cluster.flags, f"the annotation {LABEL_PREFIX}{WANTED}=false", wanted=wanted),
+    )
+
+
+def _fact(check: RecoveryCheck, flags: str, opt_out: str, *, wanted: bool | None) -> PointInTime:
+    return PointInTime(
+        code=check.code,
+        text=check.text,
+        hint=check.hint,
+        flags=flags,
+        opt_out=opt_out,
+        wanted=wanted,
+        configured=check.has_archive,
+        unread=check.unread,
+    )
