@@ -1,0 +1,51 @@
+"""Whether one position in a history continues another, and the tag that stores a position."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward.domain.snapshots.branch import BranchMatch, BranchPosition, match_branch
+
+
+def on(position: dict[str, int], past: dict[str, int] | None = None, forgotten: int = 0) -> BranchPosition:
+    return BranchPosition("h", position, past or {}, forgotten)
+
+
+PROMOTED = on({"b": 150}, {"a": 100})
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later", "expected"),
+    [
+        pytest.param(on({"a": 5}), on({"a": 9}), BranchMatch.SAME, id="more commits"),
+        pytest.param(on({"a": 9}), on({"a": 5}), BranchMatch.SAME, id="a lagging replica"),
+        pytest.param(on({"a": 100}), PROMOTED, BranchMatch.SAME, id="a failover without loss"),
+        pytest.param(on({"a": 101}), PROMOTED, BranchMatch.OTHER, id="a failover that loses a commit"),
+        pytest.param(PROMOTED, on({"a": 100}), BranchMatch.OTHER, id="an idle old primary"),
+        pytest.param(PROMOTED, on({"a": 900}), BranchMatch.OTHER, id="a busy old primary"),
+        pytest.param(PROMOTED, on({"c": 900}, {"a": 100}), BranchMatch.OTHER, id="a second promotion"),
+        pytest.param(PROMOTED, on({"c": 900}, {"a": 100}, 150), BranchMatch.SAME, id="a forgotten line"),
+        pytest.param(on({"a": 2, "b": 8}), on({"a": 3, "b": 5}), BranchMatch.OTHER, id="two writers"),
+        pytest.param(on({"a": 2, "b": 8}), on({"a": 2, "b": 5}), BranchMatch.SAME, id="lag on one line"),
+        pytest.param(on({"a": 5}), on({"z": 9}), BranchMatch.UNRELATED, id="no common line"),
+        pytest.param(PROMOTED, BranchPosition("new", {"b": 900}), BranchMatch.UNRELATED, id="an upgrade"),
+    ],
+)
+def test_a_later_position_continues_an_earlier_one_unless_it_lacks_commits(
+    earlier: BranchPosition, later: BranchPosition, expected: BranchMatch
+) -> None:
+    assert match_branch(earlier, later) is expected
+
+
+def test_the_tag_keeps_its_format_and_has_no_comma() -> None:
+    position = on({"line 2, new": 150, "b": 1}, {"line 1": 100}, 90)
+
+    assert position.tag == "history=h&at:line+2%2C+new=150&at:b=1&left:line+1=100&forgotten=90"
+    assert BranchPosition.of(position.tag) == position
+    assert BranchPosition.of(PROMOTED.tag) == PROMOTED
+    assert position.name == "b, line 2, new"
+
+
+@pytest.mark.parametrize("tag", ["", "history=h", "at:a=1", "history=h&at:a=many"])
+def test_an_invalid_tag_is_no_position(tag: str) -> None:
+    assert BranchPosition.of(tag) is None
