@@ -3,6 +3,7 @@
 `targets` are the servers and the directory, `runs` stops a command halfway, `model` has the rules, `game`
 plays one move and has it judged, and `moves` says which moves there are. `nights` adds a schedule
 and its moves, and `protection` the rules for that. `application` is what runs in the databases.
+`test_failover` has two servers, and so a sequence of its own.
 
 A failure names its rule:
 
