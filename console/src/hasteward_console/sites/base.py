@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from abc import ABC, abstractmethod
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
@@ -16,6 +17,11 @@ from hasteward_console.sites.processes import Answer, Processes, Words, flag
 
 #: seconds for reading all clusters
 SURVEY_TIMEOUT = 1800.0
+#: how many recent runs a page may list, and how many of them are watched for their end
+RUNS_SEARCHED = 300
+_RUNS_WATCHED = 50
+#: Their runs change nothing. The pages start `diff` themselves, and would refresh for ever.
+_READING_COMMANDS = frozenset({"diff", "export"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,12 +61,20 @@ def require_reachable(cluster: Cluster) -> None:
         raise refused("console.unreachable", message, "add a [clusters.NAME] config section")
 
 
+def _ended(runs: Iterable[hw.RunRecord]) -> set[tuple[str, datetime]]:
+    """Return the id and start of each run that has ended, and may have changed something."""
+    changing = (run for run in runs if run.command not in _READING_COMMANDS)
+    return {(run.id, run.begun) for run in changing if run.state != "running"}
+
+
 class Site(ABC):
     """Keeps the overview current. Methods that return an `Answer` never wait: None means "ask again"."""
 
     #: the commands that this site can start as runs, and its read-only commands
     acts: tuple[str, ...]
     reads: tuple[str, ...]
+    #: the seconds between two looks for runs that have ended
+    run_poll_seconds = 2.0
 
     def __init__(self, inputs: hw.Inputs, processes: Processes, *surveys: Words) -> None:
         self._inputs = inputs
@@ -72,13 +86,37 @@ class Site(ABC):
         self.outdated: set[str] = set()
         #: whether a run has ended since the overview was read
         self.behind = False
+        #: rises whenever an open page may have become outdated
+        self.edition = 0
         self._changed = asyncio.Event()
+        #: the id and start of each run that is known to have ended
+        self._ended_runs: set[tuple[str, datetime]] = set()
 
     async def watch(self, every: float) -> None:
         """Refresh the whole overview each `every` seconds, and in between whenever something has changed."""
+        # The first survey includes what these runs have done.
+        self._ended_runs |= _ended(await self._listed_runs(RUNS_SEARCHED))
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._watch_runs())
+            group.create_task(self._keep_surveying(every))
+
+    async def _watch_runs(self) -> None:
+        """Notice the end of each run, no matter whether the timer, a person or the console has started it."""
+        while True:
+            await asyncio.sleep(self.run_poll_seconds)
+            self.notice(await self._listed_runs(_RUNS_WATCHED))
+
+    async def _listed_runs(self, last: int) -> list[hw.RunRecord]:
+        """Return the `last` runs; none if they cannot be listed, which the pages report."""
+        with contextlib.suppress(hw.HastewardError):
+            return await self.runs(last)
+        return []
+
+    async def _keep_surveying(self, every: float) -> None:
         clock = asyncio.get_running_loop().time
         while True:
             await self.survey(whole=True)
+            self.edition += 1
             with contextlib.suppress(TimeoutError):
                 due = clock() + every
                 while True:
@@ -86,11 +124,23 @@ class Site(ABC):
                     self._changed.clear()
                     await self.survey(whole=bool(self.outdated))
                     self.behind = self._changed.is_set()
+                    self.edition += 1
+
+    def notice(self, runs: Iterable[hw.RunRecord]) -> None:
+        """Refresh if one of these runs has newly ended.
+
+        A page calls this before it shows runs beside the overview, so that it knows if that is `behind` them.
+        """
+        newly_ended = _ended(runs) - self._ended_runs
+        if newly_ended:
+            self._ended_runs |= newly_ended
+            self.changed()
 
     def changed(self) -> None:
         """Drop the cached answers and trigger a refresh of the overview, because a run has ended."""
         self.processes.forget()
         self.behind = True
+        self.edition += 1
         self._changed.set()
 
     def cluster(self, key: str) -> Cluster:

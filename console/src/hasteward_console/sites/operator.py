@@ -45,6 +45,7 @@ class PublishedSite(Site):
 
     acts = ("backup", "restore", "undo")
     reads = ()
+    run_poll_seconds = 15.0  # each look is a request to the API server
 
     def __init__(self, inputs: hw.Inputs, processes: Processes, declarations: Declarations) -> None:
         super().__init__(inputs, processes, (*status_words(inputs), "--published"), ("get", "repositories"))

@@ -196,8 +196,6 @@ class Plans:
         record = await self.run(run)
         if record.state == "running":
             record = await self._site.cancel(record, _requester_name(user))
-            if record.id not in self._running:  # started elsewhere: refresh the pages when it ends too
-                self._running[record.id] = asyncio.create_task(self._await_end(record.id))
         return record
 
     async def _await_end(self, run: str) -> None:
@@ -211,13 +209,12 @@ class Plans:
     async def run(self, run: str) -> hw.RunRecord:
         """Return a run's record.
 
-        If a run that we watch has ended, also free its slot and refresh the site, so that no page shows stale
-        data.
+        If a run that we watch has ended, also free its slot and refresh the site at once.
         """
         record = await self._site.run(run)
         if record.state != "running" and run in self._running:
             del self._running[run]
-            self._site.changed()
+            self._site.notice([record])
         return record
 
     async def so_far(self, run: str) -> tuple[hw.RunRecord, list[hw.Json], int]:

@@ -2,6 +2,9 @@
 "use strict";
 
 const byId = (id) => document.getElementById(id);
+const allParts = () => [...document.querySelectorAll("main > [id]")];
+const editionOf = (page) => page.querySelector("[data-edition]")?.dataset.edition;
+let renewal;
 const ZONE = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
 
 // The printed address has the token behind "#", which is sent to no server and so is in no log.
@@ -16,13 +19,22 @@ function logIn() {
 // Renew the parts that wait for a command every second, and the live ones as often as they say.
 // Those that follow are renewed along with the others.
 function renewLater() {
-  const parts = [...document.querySelectorAll("main > [id]")];
+  clearTimeout(renewal);
+  const parts = allParts();
   const waiting = parts.filter((part) => part.querySelector("[data-waiting]"));
   const live = parts.filter((part) => "live" in part.dataset);
   if (waiting.length + live.length === 0) return;
   const following = parts.filter((part) => "follows" in part.dataset);
   const seconds = waiting.length ? 1 : Math.min(...live.map((part) => part.dataset.live || 20));
-  setTimeout(() => renew(new Set([...waiting, ...live, ...following])).finally(renewLater), 1000 * seconds);
+  renewal = setTimeout(() => renew(new Set([...waiting, ...live, ...following])).finally(renewLater), 1000 * seconds);
+}
+
+// The edition rises when a run has ended anywhere, or the figures were read again.
+async function renewIfOutdated() {
+  if (document.hidden || !editionOf(document)) return;
+  const answer = await fetch("/edition").catch(() => null);
+  if (!answer?.ok || (await answer.text()) === editionOf(document)) return;
+  await renew(allParts()).finally(renewLater);
 }
 
 async function renew(parts) {
@@ -33,6 +45,7 @@ async function renew(parts) {
   if (!answer?.ok) return;
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   localize(page);
+  if (editionOf(page) !== editionOf(document)) parts = allParts();
   // all parts or none, so that the page never gives the time of figures that it does not show
   const typing = [...parts].some((part) => part.contains(document.activeElement));
   if (typing || !getSelection().isCollapsed) return;
@@ -120,6 +133,7 @@ document.querySelector("[data-zone]")?.setAttribute("value", ZONE.resolvedOption
 
 addEventListener("hashchange", logIn);
 setInterval(age, 15000);
+setInterval(renewIfOutdated, 3000);
 localize(document);
 logIn();
 renewLater();

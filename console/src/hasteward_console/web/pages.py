@@ -11,7 +11,7 @@ from hasteward_console.access.guard import cookie_name
 from hasteward_console.access.logins import SESSION_SECONDS, Logins
 from hasteward_console.model import figures
 from hasteward_console.model.overview import Cluster
-from hasteward_console.sites.base import Site
+from hasteward_console.sites.base import RUNS_SEARCHED, Site
 from hasteward_console.sites.plans import Plans
 from hasteward_console.web.action_pages import acts
 from hasteward_console.web.api import RunId
@@ -22,8 +22,6 @@ __all__ = ["acts", "login", "views"]
 _CLUSTERS_PER_PAGE = 100
 _RUNS_SHOWN = 100
 _CLUSTER_RUNS_SHOWN = 5
-#: how many recent runs are searched for the runs of one cluster
-_RUNS_SEARCHED = 300
 _MAX_MEASURED_REPOSITORIES = 8
 #: a browser would take ``//host`` and ``/\host`` for another site
 _OWN_PATH = re.compile(r"/(?![/\\])[!-~]*")
@@ -88,6 +86,8 @@ def views(site: Site, plans: Plans) -> APIRouter:
             "start": start,
             "step": _CLUSTERS_PER_PAGE,
             "pending": bool(site.outdated) or any(cluster.health.state == "pending" for cluster in clusters),
+            "behind": site.behind,
+            "edition": site.edition,
             "local": bool(site.reads),
             "commands": commands,
         }
@@ -95,15 +95,21 @@ def views(site: Site, plans: Plans) -> APIRouter:
 
     @routes.get("/cluster")
     async def cluster(request: Request, name: str, shown: Annotated[int, Query(ge=0)] = 10) -> Response:
-        selected = site.cluster(name)
+        runs = await _runs_of(site, site.cluster(name))
+        selected = site.cluster(name)  # the overview may have been read again meanwhile
         return page(
             request,
             "cluster",
             shown=shown,
             alerts=[(reason, plans.lost_data.report(selected, reason)) for reason in selected.reasons],
-            **await _runs_of(site, selected),
+            **runs,
             **_cluster_page_values(site, selected),
         )
+
+    @routes.get("/edition")
+    async def edition() -> Response:
+        """Tell an open page whether it is outdated. Unlike the page, this starts no command."""
+        return Response(str(site.edition), media_type="text/plain")
 
     @routes.get("/repositories")
     async def repositories(request: Request, name: str = "") -> Response:
@@ -155,7 +161,8 @@ def _repositories_page(request: Request, site: Site, name: str) -> Response:
 async def _runs_of(site: Site, cluster: Cluster) -> dict[str, Any]:
     """Return the template values for a cluster's runs. A failure to list them does not fail the page."""
     try:
-        runs = list(filter(cluster.has_run, await site.runs(_RUNS_SEARCHED)))
+        runs = list(filter(cluster.has_run, await site.runs(RUNS_SEARCHED)))
+        site.notice(runs)
         older_running = [run for run in runs[_CLUSTER_RUNS_SHOWN:] if run.state == "running"]
         runs = runs[:_CLUSTER_RUNS_SHOWN] + older_running
         own_states = {run.id: await _own_state(site, cluster, run) for run in runs}
@@ -182,6 +189,8 @@ def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
         "cluster": cluster,
         "outdated": cluster.key in site.outdated,
         "unjudged": site.overview.time is None or site.behind,
+        "behind": site.behind,
+        "edition": site.edition,
         "acts": site.acts,
         "recovers": site.recovers(cluster),
         "compares_rows": site.compares_rows(cluster),
