@@ -17,6 +17,7 @@ from receivers import Mailbox
 
 from hasteward_lab.repository import write_repository
 
+from tests.engines.sql.mysql.support.binlog_kit import LoggedSite, logged_site
 from tests.engines.sql.postgresql.support import postgres_kit
 
 PASSWORD = "canary-of-the-repository"
@@ -89,6 +90,18 @@ class Host:
         )
         self.create_database("shop", rows=5000)
         self.create_database("blog", rows=100)
+
+    def logging_server(self, cluster: str) -> LoggedSite:
+        """A MariaDB with a binary log."""
+        site = self.cleanup.enter_context(logged_site())
+        self.tables.pop(f"clusters.{cluster}", None)
+        self.configure(
+            f"clusters.{cluster}",
+            db_type="mariadb",
+            via=" ".join(site.server.prefix),
+            secret_file=f"{site.tool.folder}/word",
+        )
+        return site
 
     def sql(self, text: str, database: str = "postgres") -> str:
         return self.server.psql(f"SET ROLE customer; {text}", database)

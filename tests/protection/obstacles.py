@@ -5,14 +5,18 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from fast_operator import FastOperator, Fate
+from fast_operator import START, FastOperator, Fate
 from killed_repairs import kill_repair, use_pausing_toy
 
+from hasteward import EngineInfo, HastewardError, RecoveryWindow, Refused, hookimpl
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.scheduling.census import encode_census
+from hasteward.testing import ToyEngine
+from hasteward.testing.entry import FakeEntryPoint
 
 from .host import Host
 
@@ -71,6 +75,22 @@ def moving_folder(host: Host) -> None:
 
 def wiped_five_nights_ago(host: Host) -> None:
     overnight(host, "rm site/photo", nights=5)
+
+
+def binary_log_off(host: Host) -> None:
+    site = host.logging_server("site")
+    host.configure("clusters.site", point_in_time=True)
+    was_well(host, 0.1)  # an idle timer looks once an hour
+    site.restart()
+    host.nights()
+
+
+def no_position(host: Host) -> None:
+    site = host.logging_server("site")
+    host.configure("clusters.site", binlog_lock=True)
+    was_well(host)
+    site.sql("XA START 'x'; INSERT INTO b.t VALUES (1, ''); XA END 'x'; XA PREPARE 'x'")
+    host.nights()
 
 
 # -- in the jobs -------------------------------------------------------------------------------------------
@@ -178,6 +198,33 @@ def syntax_error(host: Host) -> None:
     _tick(host)
 
 
+def emptied_file(host: Host) -> None:
+    _install_timer(host)
+    _tick(host)
+    was_well(host, 0)
+    host.shell(": >config.toml")
+    _tick(host)
+
+
+def deleted_default_file(host: Host) -> None:
+    host.shell("mkdir -p .config/hasteward; ln config.toml .config/hasteward")
+    del host.environment["HASTEWARD_CONFIG"]
+    _install_timer(host)
+    _tick(host)
+    was_well(host, 0)
+    host.shell("rm .config/hasteward/config.toml")
+    _tick(host)
+
+
+def lost_clusters(host: Host) -> None:
+    """Only the prune is left, and is not due."""
+    host.configure("jobs.prune")
+    was_well(host, 0)
+    del host.tables["clusters.site"], host.tables["jobs.backup"]
+    host.configure("jobs.prune")
+    host.nights()
+
+
 def killed_twice(host: Host) -> None:
     _install_timer(host)
     was_well(host)
@@ -200,6 +247,10 @@ def may_not_list(site: FastOperator) -> None:
 
 def torn_member(site: FastOperator) -> None:
     site.toy.harm("torn", "box-3")
+    _triage_soon(site)
+
+
+def _triage_soon(site: FastOperator) -> None:
     soon = site.clock.now() + timedelta(minutes=2)
     site.policy(backupSchedule="1 * * * *", triageSchedule=f"{soon.minute} {soon.hour} * * *")
     site.wait(1)
@@ -224,6 +275,41 @@ def killed_in_a_pause(site: FastOperator) -> None:
 
 def killed_without_a_pause(site: FastOperator) -> None:
     kill_repair(site.toy)
+
+
+class _ArchivingToy(ToyEngine):
+    """Its recovery works until it is given a `failure`."""
+
+    failure: HastewardError | None = None
+
+    @hookimpl
+    def info(self) -> EngineInfo:
+        return replace(super().info(), archives=lambda _options: True)
+
+    @hookimpl
+    def recovery_window(self) -> RecoveryWindow:
+        if self.failure:
+            raise self.failure
+        return RecoveryWindow("the archive", START, START)
+
+
+def _lose_archive(site: FastOperator, failure: HastewardError) -> None:
+    engine = _ArchivingToy()
+    site.entries = [FakeEntryPoint("toy", engine)]
+    site.restart()
+    _triage_soon(site)
+    assert site.status().reasons == ()
+    engine.failure = failure
+    site.restart()
+    _triage_soon(site)
+
+
+def archive_removed(site: FastOperator) -> None:
+    _lose_archive(site, Refused("it archives nothing", code="recovery.off"))
+
+
+def archive_unreadable(site: FastOperator) -> None:
+    _lose_archive(site, ApiForbidden("not allowed"))
 
 
 def killed_recovery(site: FastOperator) -> None:

@@ -52,6 +52,8 @@ TABLE = (
     Row(obstacles.files_of_a_server, "files.live_database"),
     Row(obstacles.moving_folder, "files.moving"),
     Row(obstacles.wiped_five_nights_ago, "backup.shrunk"),
+    Row(obstacles.binary_log_off, "recovery.lost", ()),
+    Row(obstacles.no_position, "dump.no_position"),
     Row(obstacles.three_of_three_failed, "files.absent"),
     Row(obstacles.service_does_not_stop, "hook.refused", ()),
     Row(obstacles.bad_backup_of_a_selection, "verify.differs", ()),
@@ -63,6 +65,9 @@ TABLE = (
     Row(obstacles.forgotten_by_hand, "backup.missing", ()),
     Row(obstacles.broken_environment, "timer.dead", (), NO_TIMER),
     Row(obstacles.syntax_error, "config.broken", (), NO_FILE),
+    Row(obstacles.emptied_file, "config.no_jobs", (), NO_TIMER),
+    Row(obstacles.deleted_default_file, "config.missing", (), NO_TIMER),
+    Row(obstacles.lost_clusters, "job.widened", ()),
     Row(obstacles.killed_twice, "timer.dead", (), NO_TIMER, beside=("job.killed",)),
     Row(
         obstacles.may_not_list,
@@ -80,6 +85,8 @@ TABLE = (
         in_kubernetes=True,
     ),
     Row(obstacles.killed_recovery, "scratch.abandoned", in_kubernetes=True),
+    Row(obstacles.archive_removed, "recovery.lost", in_kubernetes=True),
+    Row(obstacles.archive_unreadable, "recovery.unread", in_kubernetes=True),
     Row(obstacles.out_of_memory, "job.killed", in_kubernetes=True),
 )
 COMMANDS = {"backup": ("-c", "site"), "check": ("--read-data",), "stats": ()}

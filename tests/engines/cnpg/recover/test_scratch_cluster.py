@@ -178,6 +178,11 @@ def test_an_earlier_cluster_or_archive_gives_no_window(
 
     with pytest.raises(HastewardError, match=expected):
         window(context, CLUSTER)
+    if expected.startswith("begins"):  # triage reports that no primary answers
+        assert window(context, CLUSTER, monitoring=True).earliest.day == 2
+    else:
+        with pytest.raises(Refused, match=expected):
+            window(context, CLUSTER, monitoring=True)
 
 
 def test_only_backups_that_are_in_this_archive_count() -> None:

@@ -9,6 +9,7 @@ import shutil
 import ssl
 import subprocess
 import sys
+import threading
 import time
 from datetime import UTC, datetime
 from pathlib import Path
@@ -117,6 +118,74 @@ def test_a_wrong_address_is_told_to_the_former_one_and_is_not_well_later(
 
     assert [timer.tick("nonsense").code for _ in range(2)] == [3, 3]
     assert subjects(mailbox) == [DEAD]
+
+
+@pytest.mark.parametrize(
+    ("left", "cause"),
+    [
+        ("", "has no jobs"),
+        (None, "does not exist"),
+        (JOBS.replace("[clusters.box]\n", ""), "there is no [clusters.NAME]"),
+        (f"{JOBS}kep = 1\n", "has no setting 'kep'"),
+    ],
+    ids=["empty", "missing", "no cluster", "invalid"],
+)
+def test_a_file_that_has_lost_its_addresses_too_is_told_to_the_former_ones(
+    timer: Timer, mailbox: Mailbox, left: str | None, cause: str
+) -> None:
+    timer.interpreter(f'exec {sys.executable} "$@"')
+    timer.tick(mailbox.url)
+
+    if left is None:
+        timer.file.unlink()
+    else:
+        timer.file.write_text(left.replace('"toy"', '"cnpg"'))  # the alarm's own process has no toy
+    for _ in range(2):
+        timer.ended(timer.cli("run", "--due", "--config", str(timer.file)).code)
+    timer.tick(mailbox.url)
+
+    assert subjects(mailbox) == [DEAD, WELL]
+    assert cause in mailbox.received[0][1]
+
+
+def test_a_file_that_has_lost_only_its_jobs_is_well_again_before_a_job_is_due(
+    timer: Timer, mailbox: Mailbox
+) -> None:
+    timer.tick(mailbox.url)
+
+    timer.file.write_text(timer.file.read_text().replace("[jobs.backup]", ""))
+    for _ in range(2):
+        timer.ended(timer.cli("run", "--due", "--config", str(timer.file)).code)
+    for _ in range(2):
+        timer.tick(mailbox.url)
+
+    assert subjects(mailbox) == [f"run failed - {HOST}", f"run well again - {HOST}"]
+
+
+def test_serve_tells_of_an_emptied_file_once_and_of_its_return(timer: Timer, mailbox: Mailbox) -> None:
+    timer.tick(mailbox.url)
+    timer.alarm.remove()
+    texts = ["", "", "", timer.file.read_text(), timer.file.read_text()]
+    statuses = []
+
+    class EditingClock(VirtualClock):
+        def sleep(self, seconds: float) -> None:
+            for thread in threading.enumerate():
+                if thread.name == "remind":
+                    thread.join()
+            if len(texts) == 3:
+                argv = ["hasteward", "get", "status", "--config", timer.file, "--output=json"]
+                statuses.append(json.loads(subprocess.run(argv, capture_output=True, check=False).stdout))
+            if not texts:
+                raise KeyboardInterrupt
+            timer.file.write_text(texts.pop(0))
+            super().sleep(seconds)
+
+    timer.clock = EditingClock(NOON)
+    timer.cli("serve", "--local", "--config", str(timer.file))
+
+    assert subjects(mailbox) == [f"run failed, and 1 more - {HOST}", f"run well again, and 1 more - {HOST}"]
+    assert [reason["code"] for reason in statuses[0]["data"]["reasons"]] == ["config.no_jobs"]
 
 
 def test_what_hasteward_has_told_and_a_stop_are_no_alarm(timer: Timer, mailbox: Mailbox) -> None:

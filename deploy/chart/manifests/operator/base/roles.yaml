@@ -10,6 +10,13 @@ rules:
   - apiGroups: [postgresql.cnpg.io]
     resources: [clusters]
     verbs: [get, list, watch, patch]
+  # After each triage, the operator checks that the WAL archive has a base backup.
+  - apiGroups: [postgresql.cnpg.io]
+    resources: [backups]
+    verbs: [list]
+  - apiGroups: [barmancloud.cnpg.io]
+    resources: [objectstores]
+    verbs: [get]
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]
     verbs: [get, list, watch, patch]

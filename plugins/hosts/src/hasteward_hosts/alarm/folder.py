@@ -118,10 +118,6 @@ class Alarm:
         """Whether the alarm's addresses are those of `settings`."""
         return _Addresses.of(settings).digest == self._read("addresses")
 
-    def has_routes(self) -> bool:
-        """Whether the alarm has an address to notify."""
-        return any(self.folder.glob("routes/*"))
-
     def set_jobs(self, titles: Mapping[str, str]) -> None:
         """Write the list of jobs in which the alarm script looks for killed or stuck runs.
 

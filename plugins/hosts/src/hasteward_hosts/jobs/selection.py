@@ -16,12 +16,10 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared.output import is_quiet, is_verbose
 from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
-from hasteward_hosts.alarm.folder import Alarm
-from hasteward_hosts.jobs.config.missing_clusters import require_clusters
 from hasteward_hosts.jobs.config.skip_rules import has_taken_over
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.alarm import alarm_of, update_alarm
-from hasteward_hosts.jobs.reporting.configuration import blame_configuration, tells_anybody
+from hasteward_hosts.jobs.reporting.configuration import blame_configuration
 from hasteward_hosts.jobs.reporting.run_parts import host_parts, job_parts, remind, standing_keys
 from hasteward_hosts.jobs.request import JobsRequest, Shared
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
@@ -78,22 +76,11 @@ def _read_jobs(inputs: Inputs, only: Sequence[str]) -> tuple[Jobs, list[PlannedJ
             inputs.execution.status_parts = partial(host_parts, inputs, file, is_idle=True)
             inputs.execution.standing = partial(standing_keys, file)
         planned = file.planned(only)
-        if _has_lost_addresses(inputs.settings):
-            # The jobs would fail unheard. If the whole run fails, the alarm tells the former addresses.
-            require_clusters(file, planned)
     except HastewardError:
         if not only:
             blame_configuration(inputs)
         raise
     return file, planned
-
-
-def _has_lost_addresses(settings: Settings) -> bool:
-    """Return whether the timer's alarm has addresses from this file, although the file now has none."""
-    if not settings.flag("due") or tells_anybody(settings):
-        return False
-    alarm = Alarm.own()
-    return alarm is not None and alarm.watches(settings.file.path) and alarm.has_routes()
 
 
 def _begin(inputs: Inputs) -> None:

@@ -30,9 +30,8 @@ from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.ports.interruption import signal_name
 from hasteward.scheduling.http import Listener, metrics
 from hasteward_commands.backup.after_hook import run_pending_hooks
-from hasteward_hosts.jobs.config.missing_clusters import require_clusters
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
-from hasteward_hosts.jobs.reporting.configuration import blame_configuration, tells_anybody
+from hasteward_hosts.jobs.reporting.configuration import blame_configuration
 from hasteward_hosts.jobs.reporting.run_parts import host_parts, remind
 from hasteward_hosts.jobs.request import Shared
 from hasteward_hosts.jobs.results import Job
@@ -102,7 +101,6 @@ class _Service:
         self._flags: dict[str, Any] = {
             flag.setting.name: flag.value for flag in passed_on if flag.origin is Origin.FLAG
         }
-        self._has_addresses = False
         self._load_file()
         self.locks = JobLocks(run.world.host(), self._file.path)
         self.gauges = Gauges(run.clock)
@@ -142,11 +140,7 @@ class _Service:
             self._catalog.settings_of("run"), self._flags | {"output": "human"}, os.environ, known
         )
         file = Jobs(Inputs(settings, self._run))
-        planned = file.planned()
-        if self._has_addresses and not tells_anybody(settings):
-            require_clusters(file, planned)  # with the new file, the jobs would fail unheard
-        self._has_addresses = tells_anybody(settings)
-        self._planned = planned
+        self._planned = file.planned()  # first, because it can raise
         self._settings = settings
         self._file = file
 

@@ -8,19 +8,11 @@ from dataclasses import replace
 from hasteward.app.observing.run_parts import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.notifications.assignment import sends_messages
-from hasteward.config.resolve import Settings
 from hasteward.domain.run import RunPart
 from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward_hosts.jobs.state.watch_state import watch_key
 
 _TOPIC = "configuration"
-
-
-def tells_anybody(settings: Settings) -> bool:
-    """Return whether the settings have an address for notifications or pings."""
-    has_ping = "ping_url" in settings and bool(settings.text("ping_url"))
-    return has_ping or sends_messages(settings)
 
 
 def blame_configuration(inputs: Inputs) -> None:
@@ -40,7 +32,7 @@ def blame_configuration(inputs: Inputs) -> None:
 
 def fixed_part(file: str) -> RunPart:
     """Return the part that says that the `file` is usable. It is sent only after a failure was."""
-    return RunPart(_alarm_key(file), _TOPIC, topic=_TOPIC, scope=watch_key(file))
+    return RunPart(_alarm_key(file), _TOPIC, scope=watch_key(file))
 
 
 def reload_evidence(error: str) -> Evidence:

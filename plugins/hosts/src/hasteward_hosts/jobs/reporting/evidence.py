@@ -12,6 +12,7 @@ from itertools import product
 from hasteward.app.storage.contents import Listings, RepositoryContents
 from hasteward.cli.inference.repositories import named_repository
 from hasteward.cli.inputs import Inputs
+from hasteward.cli.shared import NAME
 from hasteward.domain.backups.history import current_gaps
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
@@ -22,8 +23,8 @@ from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 from hasteward_commands.fleet import rules
-from hasteward_hosts.jobs.config.missing_clusters import require_clusters
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory
 
 #: the repository shows whether any machine has done these jobs, so a skip does not count as done
@@ -124,8 +125,9 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
         file = Jobs(inputs)
         for planned in file.planned():
             try:
-                require_clusters(file, [planned])
-                scopes.append(_scope(file, planned, inputs))
+                scope = _scope(file, planned, inputs)
+                scopes.append(scope)
+                _require_former_clusters(file, scope)
             except HastewardError as error:
                 yield _cannot_run(f"job {planned.job.name}", error)
     except HastewardError as error:
@@ -134,6 +136,14 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
     survey = _JobSurvey(scopes, listings, inputs.execution.clock.now())
     for scope in scopes:
         yield from survey.evidence_for(scope)
+
+
+def _require_former_clusters(file: Jobs, scope: _JobScope) -> None:
+    """Raise the refusal that a prune or copy will meet when it is due, if the file has lost all clusters."""
+    job = scope.planned.job
+    if NAME in job.verb.settings and not (scope.clusters or job.all_clusters):
+        former = FormerClusters(file.path, dry_run=True)
+        former.refuse_widening(job=job.name, command=job.command, repository=scope.planned.repository)
 
 
 def _cannot_run(what: str, error: HastewardError) -> Evidence:

@@ -16,7 +16,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
 from hasteward.scheduling.evidence import Uncovered
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
-from hasteward_hosts.jobs.reporting.configuration import fixed_part, tells_anybody
+from hasteward_hosts.jobs.reporting.configuration import fixed_part
 from hasteward_hosts.jobs.results import JobsData
 from hasteward_hosts.jobs.state.history import JobHistory
 from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_digest, watch_key
@@ -56,7 +56,8 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     """
     settings = inputs.settings
     run = inputs.execution
-    if run.dry_run or not tells_anybody(settings):
+    has_ping = "ping_url" in settings and settings.text("ping_url")
+    if run.dry_run or not (sends_messages(settings) or has_ping):
         return []
     jobs = _all_jobs(file)
     fixed = [fixed_part(file.path)] if jobs and not file.reload_error else []
