@@ -105,6 +105,7 @@ class SnapshotDocument(BaseModel):
         "type=retired",
         "type=accepted",
         "type=pin",
+        "type=removal",
     )
 
     @property

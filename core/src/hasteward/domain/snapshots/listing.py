@@ -59,7 +59,14 @@ _MAX_SCALE = 2
 
 #: types of snapshots that are about the repository
 RECORD_TYPES = frozenset(
-    {SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.RETIRED, SnapshotType.ACCEPTED, SnapshotType.PIN}
+    {
+        SnapshotType.CHECK,
+        SnapshotType.DAMAGE,
+        SnapshotType.RETIRED,
+        SnapshotType.ACCEPTED,
+        SnapshotType.PIN,
+        SnapshotType.REMOVAL,
+    }
 )
 #: types of snapshots that hold no data
 METADATA_TYPES = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORD_TYPES})

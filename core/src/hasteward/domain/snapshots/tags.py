@@ -43,6 +43,9 @@ class SnapshotType(StrEnum):
     #: a backup of the cluster in `subject` is kept after a loss (see `domain.snapshots.pins`); it has no tag
     #: `engine`
     PIN = "pin"
+    #: a prune is removing the backups whose manifests are in `subject` (see `domain.snapshots.removals`);
+    #: belongs to no cluster
+    REMOVAL = "removal"
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from hasteward.domain.snapshots.listing import (
     entries,
     manifest_path,
 )
+from hasteward.domain.snapshots.removals import announced_removals
 
 
 class DamagedPart(StrEnum):
@@ -52,7 +53,8 @@ def find_damaged_backups(
 
     A manifest is saved first, so a manifest without data may be from a run that never became a backup. It
     counts only if the backup is known to have existed: `verify` has left a verdict on it, or its short id is
-    in `seen`, the manifests that an earlier check saw with their data.
+    in `seen`, the manifests that an earlier check saw with their data. It never counts if a prune has
+    announced the removal of the backup.
     """
     # Snapshots with the same tree share their files, and so the damage.
     damaged_trees = {snapshot.tree for snapshot in snapshots if snapshot.id in broken}
@@ -64,11 +66,11 @@ def find_damaged_backups(
     verdicts = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.VERDICT]
     # the part of a verdict's subject after the dash is the tree of the backup's manifest
     verified_manifest_trees = {verdict.tags.subject.partition("-")[2] for verdict in verdicts}
-    backups += [
-        DamagedBackup(manifest, DamagedPart.SNAPSHOT)
-        for manifest in orphaned_manifests(snapshots)
-        if shorten_id(manifest.id) in seen or manifest.tree in verified_manifest_trees
-    ]
+    being_removed = announced_removals(snapshots)
+    for manifest in orphaned_manifests(snapshots):
+        has_existed = shorten_id(manifest.id) in seen or manifest.tree in verified_manifest_trees
+        if has_existed and shorten_id(manifest.id) not in being_removed:
+            backups.append(DamagedBackup(manifest, DamagedPart.SNAPSHOT))
     return sorted(backups, key=lambda backup: (backup.snapshot.time, backup.snapshot.id), reverse=True)
 
 

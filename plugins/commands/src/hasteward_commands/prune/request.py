@@ -38,10 +38,12 @@ from hasteward.domain.snapshots.listing import (
     SnapshotType,
     entries,
 )
+from hasteward.domain.snapshots.removals import finished_removals
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.prune import restic
+from hasteward_commands.prune.announcement import announce_removal
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
 from hasteward_commands.prune.retention_sources import ByHand
 from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions
@@ -417,6 +419,8 @@ class PruneRequest:
         )
         refusal: HastewardError | None = None
         if ids_to_remove:
+            if announce_removal(run, repository, snapshots, removed, self.repository.stall_seconds):
+                recheck()  # It may have waited for another prune.
             try:
                 restic.forget(launcher, ids_to_remove, recheck)
             except HastewardError as error:
@@ -428,14 +432,17 @@ class PruneRequest:
             if not unneeded_before:
                 return
         # Restic may report success although the server has refused, so look at what is left.
-        remaining = self._matching(repository.snapshots())
+        listed = repository.snapshots()
+        remaining = self._matching(listed)
         if self.by_policy:
             remaining = _with_retention(remaining, retentions)
         if survivors := removed & {snapshot.id for snapshot in remaining}:
             raise _not_removed_error(
                 repository.open().location, len(survivors), len(ids_to_remove)
             ) from refusal
-        if still_unneeded := unneeded_before & self._unneeded_ids(run, retentions, remaining):
+        still_unneeded = unneeded_before & self._unneeded_ids(run, retentions, remaining)
+        still_unneeded |= finished_removals(listed, leaving=still_unneeded)
+        if still_unneeded:
             restic.forget(launcher, sorted(still_unneeded))
         restic.prune(launcher)
 

@@ -1,0 +1,43 @@
+"""Tell the checks of all hosts which backups a prune removes. See `domain.snapshots.removals`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Sequence
+from typing import TYPE_CHECKING
+
+from hasteward.app import traits
+from hasteward.domain.errors import HastewardError, RepositoryLocked
+from hasteward.domain.snapshots.removals import removal_records
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.snapshots.listing import Snapshot
+    from hasteward.ports.repository import Repository
+
+_PATH = "hasteward/removal.json"
+
+
+def announce_removal(
+    run: Execution,
+    repository: Repository,
+    snapshots: Sequence[Snapshot],
+    backup_ids: Collection[str],
+    stall_seconds: float,
+) -> bool:
+    """Save the records that announce the removal of these backups. Return whether any was attempted.
+
+    A prune must work where nothing can be saved any more, so only a wait that runs out is an error.
+    """
+    disk = traits.local_disk(repository)
+    records = [] if disk and disk.is_tight() else removal_records(snapshots, backup_ids)
+    try:
+        for tags in records:
+            with repository.save(_PATH, tags, run.run.started, stall_seconds=stall_seconds) as stream:
+                stream.write(json.dumps({"run": run.run.id}).encode())
+                stream.commit()
+    except RepositoryLocked:
+        raise
+    except HastewardError as error:
+        run.recorder.detail(f"the removal was not announced to checks: {error.message}")
+    return bool(records)
