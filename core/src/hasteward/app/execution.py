@@ -46,6 +46,7 @@ from hasteward.ports.host import Host
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.optional import provides
+from hasteward.ports.repository import SharedRepository
 from hasteward.ports.request import (
     Access,
     ClusterRequest,
@@ -226,12 +227,13 @@ class Execution:
         return self._kubernetes[access]
 
     def repository(
-        self, request: RepositoryRequest, *, beside: RepositoryRequest | None = None
+        self, request: RepositoryRequest, *, beside: RepositoryRequest | None = None, for_backup: bool = False
     ) -> Repository:
         """Return the repository, and start to open it in the background, which takes half a second.
 
         `beside` is a second repository of the same operation. Raises InvalidInput if this repository's server
-        would receive the credentials of that second repository.
+        would receive the credentials of that second repository. With `for_backup`, the opening also finds out
+        whether a backup has to wait for another command.
         """
         if beside is not None and request.credentials is beside.credentials:
             from hasteward.adapters.restic.pair import require_separate_credentials
@@ -250,12 +252,20 @@ class Execution:
             text = "the repository does not answer, restic is retrying"
             self.warn("repository.retrying", f"{text} (for up to {request.stall_seconds:g} s): {reason}")
 
+        def reading_unlocked(reason: str) -> None:
+            text = "going on without a lock, so a prune can make this run fail"
+            self.warn("repository.unlocked", f"{text}: {reason}")
+
         if provides(repository, traits.RetryingRepository):
             repository.on_retry(retrying)
         if provides(repository, traits.WaitingRepository):
             repository.on_lock_wait(lambda text: self.recorder.emit(StepDone("lock", text)))
+        if provides(repository, traits.UnlockedReadRepository):
+            repository.on_unlocked_read(reading_unlocked)
         if provides(repository, traits.RecoverableRepository):
             repository.on_missing(lambda: self._recovery_hint(request))
+        if for_backup and provides(repository, SharedRepository):
+            repository.probe_lock()
         repository.prefetch("open")
         self._repositories.append(repository)
         self._opened.append(request)

@@ -148,6 +148,13 @@ class WaitingRepository(Protocol):
         """Call `report` with a message when a wait begins."""
 
 
+class UnlockedReadRepository(Protocol):
+    """A repository that is read without a lock if the wait for that lock runs out."""
+
+    def on_unlocked_read(self, report: Callable[[str], None]) -> None:
+        """Call `report` with the reason when that happens."""
+
+
 class RecoverableRepository(Protocol):
     """A repository whose errors say how to recover it after a deletion."""
 

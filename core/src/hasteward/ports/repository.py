@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
+from enum import Enum, auto
 from typing import Literal, Protocol
 
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
@@ -107,3 +108,31 @@ class HoldingRepository(Protocol):
         exists. It MUST NOT raise or wait long if the repository is read-only or locked: reading does not
         depend on it.
         """
+
+
+class LockPurpose(Enum):
+    """What a shared lock is for, which decides how long a run waits for it, and what it does then."""
+
+    #: a person waits for the data: wait briefly, then read without the lock
+    URGENT_READ = auto()
+    #: wait as long as a writer, then read without the lock
+    READ = auto()
+    #: wait, then raise RepositoryLocked
+    WRITE = auto()
+
+
+class SharedRepository(Protocol):
+    """A `Repository` that other commands may lock, and that waits for them. Optional.
+
+    A record, such as a verdict, waits by itself. A dump or its manifest does not, because the engine holds
+    locks in the database by then: it raises RepositoryLocked, unless the caller has taken a `lock` before.
+    """
+
+    def lock(self, purpose: LockPurpose, snapshot_id: str = "") -> AbstractContextManager[Callable[[], bool]]:
+        """Like `HoldingRepository.hold`, but the yielded function waits as the `purpose` demands."""
+
+    def probe_lock(self) -> None:
+        """Let the opening of the repository also find out whether a backup would have to wait."""
+
+    def must_wait(self) -> bool:
+        """Return whether the probe has found that a backup would have to wait, and no `lock` has followed."""

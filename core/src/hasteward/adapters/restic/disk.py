@@ -140,6 +140,10 @@ class Disk:
         self._remove_while_unlocked(files, Path.unlink)
         return [file.name for file in files if os.path.lexists(file)]
 
+    def is_locked(self) -> bool:
+        """Return whether any restic holds a lock, or has left its lock behind."""
+        return any(_PARTIAL not in lock.name and _size_or_zero(lock) for lock in self._glob("locks/*"))
+
     @property
     def _reserve_files(self) -> list[Path]:
         return [self.path / f"hasteward-reserve-{number}" for number in range(_RESERVE_FILES)]
@@ -151,7 +155,7 @@ class Disk:
         """
         removed = False
         for path in paths:
-            if any(_PARTIAL not in lock.name and _size_or_zero(lock) for lock in self._glob("locks/*")):
+            if self.is_locked():
                 break
             with suppress(OSError):
                 remove(path)

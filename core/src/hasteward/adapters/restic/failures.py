@@ -63,7 +63,7 @@ _CRASH = re.compile(r"^(?:panic|fatal error): .*", re.MULTILINE)
 _NO_SESSION = re.compile("unable to start the sftp session|error talking HTTP to rclone")
 _TRANSPORT_ERROR = re.compile(r"^(?:subprocess )?((?:ssh|rclone): (?!Connection closed).+)", re.MULTILINE)
 _CACHE = "unable to open cache"
-_HELD_BY = re.compile(r"already locked (?:exclusively )?by (.*)")
+_HELD_BY = re.compile(r"already locked (exclusively )?by (.*)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,11 +210,14 @@ def _error_from_status(
 
             exit_error = find_message(ExitErrorMessage, outcome.stderr)
             holder = _HELD_BY.search(exit_error.message if exit_error else outcome.stderr)
-            by = f" by {redact(holder[1])}" if holder else ""
+            by = f" by {redact(holder[2])}" if holder else ""
+            if holder and holder[1]:
+                by += ", probably for a prune or a check"
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
                 hint="a prune needs the repository to itself, so run this again when the other command has"
-                " ended; the lock of a killed command expires after 30 minutes\n" + _unlock_hint(location),
+                " ended, or wait longer with a higher --stall-timeout; the lock of a killed command expires"
+                " after 30 minutes\n" + _unlock_hint(location),
             )
         case code if code == _WRONG_PASSWORD:
             return WrongPassword(

@@ -14,7 +14,7 @@ import os
 import re
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from hasteward.adapters.restic.location import backend_of
@@ -38,7 +38,9 @@ _SAVED_SNAPSHOT = re.compile(r'(?:"snapshot_id":"|^snapshot (?=\w+ saved))([0-9a
 class LockGuard:
     """Watches the locks of the restic processes that write snapshots to one repository."""
 
-    def __init__(self, launcher: Launcher) -> None:
+    def __init__(self, launcher: Launcher, make_way: Callable[[], None] = lambda: None) -> None:
+        """`make_way` releases the run's other locks, for which a clean-up would wait in vain."""
+        self.make_way = make_way
         self._launcher = launcher
         self._is_remote = bool(backend_of(launcher.location))
         self._locks = LockReader(launcher)
@@ -63,6 +65,7 @@ class LockGuard:
         except HastewardError as error:
             if self._open_blocks == 1 and self._without_lock():
                 output = "\n".join(process.output_without_lock for process in self._without_lock())
+                self.make_way()
                 raise clean_up(self._launcher, _SAVED_SNAPSHOT.findall(output)) from error
             raise
         finally:

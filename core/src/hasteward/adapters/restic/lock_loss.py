@@ -53,9 +53,14 @@ def clean_up(launcher: Launcher, snapshots: Sequence[str]) -> Unproven:
     return error
 
 
+def is_repair_due(launcher: Launcher) -> bool:
+    """Return whether an earlier run has left the repair of the index unfinished."""
+    return os.path.lexists(_mark(launcher))
+
+
 def require_sound_index(launcher: Launcher) -> None:
     """Finish the repair that an earlier run could not make, if there is one, or raise Unproven."""
-    if os.path.lexists(_mark(launcher)):
+    if is_repair_due(launcher):
         _repair_index(launcher)
 
 

@@ -1,4 +1,4 @@
-"""Run restic commands that lock the repository.
+"""Run restic commands that lock the repository, and wait for the locks of others.
 
 If restic is killed, its lock stays until it is removed explicitly. Until then, the lock of a backup blocks
 every prune, and the lock of a prune blocks every other command. We remove a lock only if its holder is known
@@ -14,6 +14,7 @@ import re
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from hasteward.adapters.restic.failures import Retries
 from hasteward.adapters.restic.lock_holders import EXPIRY_SECONDS, Holder, claimed_holders
@@ -23,6 +24,11 @@ from hasteward.domain.errors import RepositoryLocked, RunFailed
 #: A restic may have taken its lock this long after its record was last renewed.
 _UNSEEN_SECONDS = 2.0
 _REMOVED = re.compile(rb"removed (\d+) locks")
+#: The pause between two attempts grows from the first to the second, because each attempt costs CPU time.
+_FIRST_PAUSE_SECONDS = 1.0
+_LONGEST_PAUSE_SECONDS = 5.0
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,33 +159,51 @@ def _remove_records(holders: Sequence[Holder], removed_locks: Sequence[Lock]) ->
                 holder.record.unlink()
 
 
+def retry_while_locked(
+    launcher: Launcher,
+    attempt: Callable[[], T],
+    *,
+    seconds: float | None = None,
+    before_retry: Callable[[], None] | None = None,
+) -> T:
+    """Call `attempt` until it no longer raises RepositoryLocked, and return its result.
+
+    Every wait for a lock is made here. It is announced, and lasts for `seconds`; by default for half the
+    stall timeout. No restic runs during a pause, so a wait cannot look like a stall. Even without any time to
+    wait, stale locks are removed and a second attempt is made.
+    """
+    deadline = time.monotonic() + (launcher.patience / 2 if seconds is None else seconds)
+    pause = _FIRST_PAUSE_SECONDS
+    is_announced = False
+    is_last_attempt = False
+    while True:
+        try:
+            return attempt()
+        except RepositoryLocked as error:
+            if is_last_attempt:
+                raise
+            obstacle = error.message
+        seconds_left = deadline - time.monotonic()
+        # each time, because a dead lock stays for as long as there is a live one
+        if not remove_stale(launcher) and seconds_left > 0:
+            if not is_announced:
+                launcher.retries.on_lock_wait(f"waiting for up to {seconds_left:.0f} s: {obstacle}")
+                is_announced = True
+            # A random delay keeps two runs that have blocked each other from colliding again.
+            delay = pause * random.uniform(0.5, 1.5)  # noqa: S311 (no secret)
+            time.sleep(max(0, min(delay, deadline - time.monotonic())))
+            pause = min(1.5 * pause, _LONGEST_PAUSE_SECONDS)
+        is_last_attempt = time.monotonic() >= deadline
+        if before_retry:
+            before_retry()
+
+
 def run_locking(
     launcher: Launcher, arguments: Sequence[str], *, doing: str, recheck: Callable[[], None] | None = None
 ) -> bytes:
-    """Run a restic command that locks the repository, and return its output.
+    """Run a restic command that locks the repository, waiting for other locks, and return its output.
 
-    If it is already locked, remove stale locks and retry for half the stall timeout. The other lock's holder
-    may change the repository meanwhile, so `recheck` is called before each retry, and raises if the command
-    should no longer run. Without `recheck`, restic itself may wait for the lock.
+    The other lock's holder may change the repository meanwhile, so `recheck` is called before each retry, and
+    raises if the command should no longer run.
     """
-    deadline = time.monotonic() + launcher.patience / 2
-    retry_flags: list[str] = []
-    is_waiting = False
-    while True:
-        try:
-            return launcher.run([*arguments, *retry_flags], doing=doing)
-        except RepositoryLocked as error:
-            seconds_left = deadline - time.monotonic()
-            if seconds_left <= 0:
-                raise
-            # each time, because a dead lock stays for as long as there is a live one
-            is_unlocked = remove_stale(launcher)
-            if not is_unlocked and not is_waiting:
-                launcher.retries.on_lock_wait(f"waiting for up to {seconds_left:.0f} s: {error.message}")
-                is_waiting = True
-        if recheck is None:
-            retry_flags = ["--retry-lock", "5s"]
-        else:
-            # A random delay keeps two runs that have blocked each other from colliding again.
-            time.sleep(random.uniform(0.5, 2))  # noqa: S311 (no secret)
-            recheck()
+    return retry_while_locked(launcher, lambda: launcher.run(arguments, doing=doing), before_retry=recheck)

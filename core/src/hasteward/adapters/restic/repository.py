@@ -12,12 +12,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Literal, Protocol, cast
+from functools import cache
+from typing import TYPE_CHECKING, Literal, Protocol, cast
 
 from hasteward.adapters.restic.disk import disk_of
 from hasteward.adapters.restic.known_repositories import Witness
 from hasteward.adapters.restic.location import backend_of, redact_location
 from hasteward.adapters.restic.lock_guard import LockGuard
+from hasteward.adapters.restic.lock_loss import is_repair_due, require_sound_index
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
 from hasteward.adapters.restic.program import ResticProgram
@@ -25,11 +27,14 @@ from hasteward.adapters.restic.read import SmallFile, reading
 from hasteward.adapters.restic.save import saving
 from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import with_credentials
-from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
+from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, RunFailed, Unproven
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotTags
-from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
+from hasteward.ports.repository import LockPurpose, Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.ports.tree import TreeNode, Walk
+
+if TYPE_CHECKING:
+    from hasteward.adapters.restic.read_lock import SharedLock
 
 _OBJECT_STORES = frozenset({"s3", "gs", "azure", "b2", "swift"})
 #: for small files; restic's default is 5, and it keeps up to 100 open for reuse
@@ -63,7 +68,7 @@ class ResticRepository:
     """A restic repository at `location`.
 
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
-    not wait for a prune or for the lock of a dead process. `hold` takes a separate lock, where it can.
+    not depend on a prune or on the lock of a dead process. `lock` takes a separate lock, where it can.
     """
 
     def __init__(
@@ -108,7 +113,12 @@ class ResticRepository:
             options=replace(options, extended=(*options.extended, *opened.options)),
             files=opened.descriptors,
         )
-        self._guard = LockGuard(self.launcher)
+        self._guard = LockGuard(self.launcher, self._release_locks)
+        self._locks: list[SharedLock] = []
+        #: whether the next query takes a lock, as a probe; and whether the probe has met another's lock
+        self._is_probe_due = False
+        self._must_wait = False
+        self._on_unlocked_read: Callable[[str], None] = lambda _: None
         self.disk = disk_of(location)
         self._where = redact_location(location)
         self._pending: dict[tuple[str, ...], PendingQuery] = {}
@@ -126,6 +136,10 @@ class ResticRepository:
     def on_lock_wait(self, report: Callable[[str], None]) -> None:
         """Call `report` with a message when a command begins to wait for another process's lock."""
         self.launcher.retries.on_lock_wait = report
+
+    def on_unlocked_read(self, report: Callable[[str], None]) -> None:
+        """Call `report` with the reason when a reader stops waiting, and goes on without its lock."""
+        self._on_unlocked_read = report
 
     @property
     def _for_small_files(self) -> Launcher:
@@ -161,16 +175,22 @@ class ResticRepository:
         """Start the restic command for "read_small", "snapshots" or "open" in the background."""
         if question == "read_small":
             return SmallFile(self._for_small_files, *arguments)
+        flags = ["--json"] if self._is_probe_due else ["--json", "--no-lock"]
+        self._is_probe_due = False
         if question == "snapshots":
-            command = ["snapshots", "--json", "--no-lock", *self._needed]
+            command = ["snapshots", *flags, *self._needed]
             return Query(self._for_small_files, command, doing=f"listing the snapshots of {self._where}")
-        command = ["cat", "config", "--json", "--no-lock"]
-        return Query(self.launcher, command, doing=f"opening {self._where}")
+        return Query(self.launcher, ["cat", "config", *flags], doing=f"opening {self._where}")
 
     def _query_output(self, *question: str) -> bytes:
         """Return the output of a query, using the prefetched command if there is one."""
         query = self._pending.pop(question) if question in self._pending else self._start_query(*question)
-        with contextlib.closing(query):
+        try:
+            with contextlib.closing(query):
+                return query.answer()
+        except RepositoryLocked:  # only the probe takes a lock
+            self._must_wait = True
+        with contextlib.closing(self._start_query(*question)) as query:
             return query.answer()
 
     def open(self) -> RepositoryInfo:
@@ -314,24 +334,79 @@ class ResticRepository:
         """
         from hasteward.adapters.restic.tree import restore_tree
 
-        restore_tree(
-            self.launcher,
-            snapshot_id,
-            path,
-            into,
-            include=include,
-            verify=verify,
-            stall_seconds=stall_seconds,
-        )
+        try:
+            restore_tree(
+                self.launcher,
+                snapshot_id,
+                path,
+                into,
+                include=include,
+                verify=verify,
+                stall_seconds=stall_seconds,
+            )
+        except Unproven as error:
+            if obstacle := self._obstacle():
+                # Data that a prune has moved or deleted meanwhile looks like damage.
+                text = f"{path} could not be read, perhaps because of a prune: {obstacle.message}"
+                raise RepositoryLocked(text, hint=obstacle.hint) from error
+            raise
 
     def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
         """Return a context that keeps prunes away with a shared lock while the snapshot is read.
 
         It yields a function that says whether the lock is held; a read-only repository cannot store it.
         """
-        from hasteward.adapters.restic.read_lock import holding
+        return self.lock(LockPurpose.URGENT_READ, snapshot_id)
 
-        return holding(self._for_small_files, snapshot_id)
+    @contextlib.contextmanager
+    def lock(self, purpose: LockPurpose, snapshot_id: str = "") -> Iterator[Callable[[], bool]]:
+        """Hold a shared lock during the block; see `hasteward.ports.repository.SharedRepository.lock`."""
+        from hasteward.adapters.restic.read_lock import SharedLock
+
+        if not snapshot_id and any(other.is_held for other in self._locks):
+            yield lambda: True
+            return
+        if purpose is LockPurpose.WRITE:
+            require_sound_index(self.launcher)  # The repair needs the repository to itself.
+        lock = SharedLock(self._for_small_files, purpose, snapshot_id)
+        self._locks.append(lock)
+
+        @cache
+        def take() -> bool:
+            has_given_up = self._obstacle() is not None
+            lock.take(may_wait=not has_given_up)
+            if purpose is LockPurpose.WRITE:
+                self._must_wait = False
+                self.close()  # A prefetched listing may name backups that were pruned meanwhile.
+            elif lock.obstacle and not has_given_up:
+                self._on_unlocked_read(lock.obstacle.message)
+            return lock.is_held
+
+        try:
+            yield take
+        finally:
+            self._locks.remove(lock)
+            lock.release()
+
+    def _obstacle(self) -> RepositoryLocked | None:
+        """Return the error about another's lock, if a reader has gone on without its own lock."""
+        return next((lock.obstacle for lock in self._locks if lock.obstacle), None)
+
+    def _release_locks(self) -> None:
+        for lock in self._locks:
+            lock.release()
+
+    def probe_lock(self) -> None:
+        """Let the next query take a lock, which shows without a further restic whether a backup must wait.
+
+        That costs 200 ms, which a directory without any lock is spared.
+        """
+        self._is_probe_due = self.disk is None or self.disk.is_locked()
+        self._must_wait = is_repair_due(self.launcher)
+
+    def must_wait(self) -> bool:
+        """Return whether a backup should begin with `lock`."""
+        return self._must_wait
 
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float

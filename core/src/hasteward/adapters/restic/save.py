@@ -27,7 +27,7 @@ from hasteward.adapters.restic.failures import ResticExit
 from hasteward.adapters.restic.lock_guard import LockGuard
 from hasteward.adapters.restic.lock_loss import discard_snapshots
 from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, enlarge_pipe
-from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, Unproven
+from hasteward.domain.errors import HastewardError, InvalidInput, Unproven
 from hasteward.domain.snapshots.listing import HOST, METADATA_TYPES, SnapshotTags, SnapshotType
 from hasteward.ports.repository import Saved
 
@@ -58,11 +58,13 @@ class ResticSaveStream:
         stall_seconds: float,
         guard: LockGuard,
         is_manifest: bool,
+        is_record: bool = False,
     ) -> None:
-        """Launch restic by calling `start`, which is called once more if the repository is locked."""
+        """Launch restic by calling `start`, which is called again if the repository is locked."""
         self._launcher = launcher
         self._guard = guard
         self._is_manifest = is_manifest
+        self._is_record = is_record
         self._start = start
         self._process, self._pipes = start()
         self._doing = f"saving {path}"
@@ -91,20 +93,19 @@ class ResticSaveStream:
 
     def _begin(self) -> None:
         """Wait until restic is ready, and write what was buffered."""
-        try:
-            self._connect()
-        except RepositoryLocked:
-            # The lock may be that of a dead prune; restic has read nothing yet, so it can be restarted.
-            # A live prune is not waited for, because the dump already holds its locks in the database.
-            self._process.end(0)
-            locks.remove_stale(self._launcher)
-            self._process, self._pipes = self._start()
-            self._error = None
-            self._connect()
+        # A dump already holds its locks in the database. So its caller waits instead, and begins again.
+        seconds = None if self._is_record else 0
+        locks.retry_while_locked(self._launcher, self._connect, seconds=seconds, before_retry=self._restart)
         self._is_connected = True
         self._guard.note_locked(self._process)
         early, self._startup_buffer = self._startup_buffer, bytearray()
         self._write_all(memoryview(early))
+
+    def _restart(self) -> None:
+        """Replace a restic that has found the repository locked, and so has read nothing."""
+        self._process.end(0)
+        self._process, self._pipes = self._start()
+        self._error = None
 
     def _connect(self) -> None:
         """Wait until restic has started its helper, and open restic's input. Raise if it exits or stalls."""
@@ -195,6 +196,7 @@ class ResticSaveStream:
 
     def _discard(self, snapshot: str) -> str:
         """Try to remove an incomplete snapshot. Return a clause for the error that says if this worked."""
+        self._guard.make_way()
         if obstacle := discard_snapshots(self._launcher, [snapshot]):
             return f"; it could not be removed and must not be used: {obstacle}"
         return "; it was removed"
@@ -324,6 +326,7 @@ def saving(
             stall_seconds=stall_seconds,
             guard=guard,
             is_manifest=is_manifest,
+            is_record=not is_backup,
         )
         try:
             yield stream

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from datetime import datetime
+from functools import partial
 from pathlib import PurePosixPath
 
 from hasteward.adapters.restic import locks
@@ -18,7 +19,7 @@ from hasteward.adapters.restic.messages import (
 )
 from hasteward.adapters.restic.process import Launcher, ResticStalled
 from hasteward.adapters.restic.save import snapshot_flags
-from hasteward.domain.errors import RepositoryLocked, RunFailed, Unproven
+from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Saved
@@ -53,11 +54,9 @@ def save_tree(
     parent = f"--parent={walk.parent}" if walk.parent else "--force"
     arguments = ["backup", "--json", "--no-scan", parent, *snapshot_flags(tags, time)]
     arguments += [*(f"--exclude={pattern}" for pattern in walk.exclude), "--", *walk.paths]
-    try:
-        return _save(launcher, walk, arguments, stall_seconds, tell)
-    except RepositoryLocked:
-        locks.remove_stale(launcher)
-        return _save(launcher, walk, arguments, stall_seconds, tell)
+    # The engine may hold locks by now, so it is the caller that waits for a live prune, and begins again.
+    attempt = partial(_save, launcher, walk, arguments, stall_seconds, tell)
+    return locks.retry_while_locked(launcher, attempt, seconds=0)
 
 
 def _save(

@@ -6,7 +6,7 @@ They save the whole cluster, and the data that only one member has.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
@@ -19,10 +19,11 @@ from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, base_tags, save_dump, save_proven
 from hasteward.pipelines.common.approval import already_approved
+from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.pipelines.snapshots.ownership import read_identifiers
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext
-from hasteward.ports.repository import Repository
+from hasteward.ports.repository import LockPurpose, Repository
 
 
 @contextmanager
@@ -61,6 +62,8 @@ class Escrow:
     #: the last capture of a member's data
     saved: BackupResult | None = None
     _opened: bool = field(default=False, init=False)
+    _awaited: LockPurpose | None = field(default=None, init=False)
+    _locks: ExitStack = field(default_factory=ExitStack, init=False)
 
     def require(self) -> Repository:
         """Open the repository if necessary, and return it. Raise Refused if none was given."""
@@ -74,6 +77,31 @@ class Escrow:
             self.repository.open()
             self._opened = True
         return self.repository
+
+    def expect_save(self) -> None:
+        """Note that the plan which is about to be approved saves something."""
+        self._awaited = LockPurpose.WRITE
+
+    def expect_stop(self) -> None:
+        """Note that serving members are about to be stopped, before it is known what has to be saved.
+
+        The repair then goes on even if its wait runs out, because it may have nothing to save.
+        """
+        if self._opened:
+            self._awaited = LockPurpose.READ
+
+    def lock(self) -> None:
+        """Wait for the repository if the approved plan expects that, and keep prunes away until `unlock`.
+
+        This precedes the Lease, so that no member is fenced while the repair waits.
+        """
+        if self._awaited and self.repository:
+            self._locks.enter_context(shared_lock(self.require(), self._awaited))
+        self._awaited = None
+
+    def unlock(self) -> None:
+        """Let prunes run again."""
+        self._locks.close()
 
     def cluster_dump(self, source: int | None = None) -> None:
         """Back up the whole cluster. If it has diverged, `source` is the member whose branch is kept."""
@@ -100,9 +128,11 @@ class Escrow:
     def _dump(self, options: BackupOptions, member: str = "") -> None:
         """Save a dump without a further confirmation, and record it. `member` is "" for the whole cluster."""
         context = replace(self.context, approve=already_approved)
-        saved = save_dump(
-            self.engine, context, self.cluster, self.require(), options, identity=self._identity()
-        )
+        repository = self.require()
+        with shared_lock(repository):
+            saved = save_dump(
+                self.engine, context, self.cluster, repository, options, identity=self._identity()
+            )
         self.snapshots.append(EscrowSnapshot(saved.snapshot, member))
 
     def _identity(self) -> dict[str, str]:
@@ -120,7 +150,7 @@ class Escrow:
         """
         tags = base_tags(self.context, self.cluster, SnapshotType.DIVERGED, dump_format)
         tags = replace(tags, reason="escrow", identity=to_tag(self._identity()))
-        with _hint_if_repository_full():
+        with _hint_if_repository_full(), shared_lock(self.require()):
             saved = save_proven(
                 self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce
             )

@@ -152,6 +152,24 @@ class BackupComparison:
         with suppress(AttributeError):
             del self._earlier  # Clears the cached property, if it was computed.
 
+    def start_over_if_pruned(self) -> bool:
+        """Take a new listing if a manifest was unreadable and a prune has run. Return whether it did.
+
+        Otherwise a backup that was removed on purpose would count as one that cannot be compared with.
+        """
+        if not self._manifests.has_failures:
+            return False
+        try:
+            listed = self._repository.snapshots()
+        except HastewardError:
+            return False
+        if {snapshot.id for snapshot in self.seen} <= {snapshot.id for snapshot in listed}:
+            return False
+        self._manifests = ManifestReader(self._repository, self._known.cache)
+        self._pins = []
+        self.take_listing(listed)
+        return True
+
     @cached_property
     def _earlier(self) -> EarlierBackups:
         """The earlier backups. The first use lists the repository."""

@@ -8,6 +8,7 @@ from hasteward.domain.events import Warned
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup, dry_run_result
 from hasteward.pipelines.common.approval import guarded
+from hasteward.pipelines.snapshots.hold import write_hold
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
@@ -31,7 +32,7 @@ def save_member(
             raise
         text = f"{error.message}; its files are captured instead"
         context.reporter.emit(Warned("backup.files_instead", text))
-    with guarded(context, lock=cluster) as leased:
+    with guarded(context, hold=write_hold(repository), lock=cluster) as leased:
         captures = Escrow(engine, leased, cluster, repository)
         engine.hooks.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)
     return captures.saved or dry_run_result()

@@ -16,13 +16,13 @@ from typing import Any
 from hasteward import __version__
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, SourceLost
+from hasteward.domain.errors import InvalidInput, RepositoryLocked, SourceLost
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import BackupGap
-from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.identity import Identity, to_tag
 from hasteward.domain.snapshots.listing import (
     PROOF,
     Snapshot,
@@ -39,12 +39,13 @@ from hasteward.pipelines.backup.gaps import Baseline
 from hasteward.pipelines.backup.sink import SnapshotSink, SnapshotTreeSink
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.snapshots.catalog import describe_incomplete
+from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
 from hasteward.pipelines.snapshots.ownership import read_identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.optional import provides
-from hasteward.ports.repository import Repository
+from hasteward.ports.repository import Repository, SharedRepository
 from hasteward.ports.tree import TreeRepository
 
 #: how often a dump begins again because its member has left the cluster
@@ -127,7 +128,10 @@ def backup(
     repository: Repository,
     options: BackupOptions,
 ) -> BackupResult:
-    """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
+    """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed.
+
+    If another command needs the repository to itself, the backup waits, without any lock on the cluster.
+    """
     engine.require(Capability.DUMP)
     _require_selectable(engine, context, options.selection)
     if options.instance is not None:
@@ -138,6 +142,29 @@ def backup(
     context.reporter.emit(
         StepDone("repository", f"repository {info.id[:10]} at {info.location} is open", routine=True)
     )
+    if not must_wait(repository):
+        try:
+            return _dump_under_lease(engine, context, cluster, repository, options, identity=identity)
+        except RepositoryLocked:
+            if not provides(repository, SharedRepository):
+                raise
+            text = "another command has just locked the repository; the dump begins again after it"
+            context.reporter.emit(StepDone("lock", text))
+    with shared_lock(repository):
+        identity = read_identity(engine, context, cluster)  # The server may have changed during the wait.
+        return _dump_under_lease(engine, context, cluster, repository, options, identity=identity)
+
+
+def _dump_under_lease(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+    *,
+    identity: Identity | None,
+) -> BackupResult:
+    """Save a dump of the cluster with this `identity`, taking the Lease once its plan is approved."""
     context = with_shared_host(engine, context, cluster, reading=True)
     with guarded(context, lock=cluster) as leased:
         cluster_ids = identity.identifiers if identity else {}

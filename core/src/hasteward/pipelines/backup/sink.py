@@ -204,9 +204,13 @@ class SnapshotSink:
         damaged, all files are read again.
         """
         self._tags = replace(self._tags, format=tree_format)
-        if self._tree is not None:  # the engine is trying again
-            self._abandon_tree()
         listed = self._repository.snapshots()
+        # The engine may be trying again, or the whole backup, after its manifest has met a prune's lock.
+        has_earlier_attempt = any(
+            (snapshot.tags.run, snapshot.path) == (self._tags.run, self._path) for snapshot in listed
+        )
+        if self._tree is not None or has_earlier_attempt:
+            self._abandon_tree()
         self.comparison.take_listing(listed)
         try:
             self._save_files(Walk(paths, exclude, _parent_snapshot_id(listed, self._tags, self._path)))
@@ -289,6 +293,8 @@ class SnapshotSink:
         databases = databases_in(proof.catalog)
         initial_tags = self._manifest_tags()
         comparison.conclude(manifest, self._tags.incomplete, proof.may_shrink)
+        if comparison.start_over_if_pruned():
+            comparison.conclude(manifest, self._tags.incomplete, proof.may_shrink)
         comparison.record_pins()
         self._gaps = gaps_tag(comparison.stored)
         # An empty tag is not recorded for this backup, and stays empty.

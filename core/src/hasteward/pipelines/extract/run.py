@@ -21,7 +21,7 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import Approve, EngineContext
-from hasteward.ports.repository import Repository
+from hasteward.ports.repository import LockPurpose, Repository
 
 
 def extract(
@@ -66,7 +66,8 @@ def extract(
         identity=capture.tags.identity,
         zone=capture.tags.zone,
     )
-    with guarded(context, confirm=confirm, hold=snapshot_hold(repository, capture)) as guarded_context:
+    hold = snapshot_hold(repository, capture, purpose=LockPurpose.WRITE)
+    with guarded(context, confirm=confirm, hold=hold) as guarded_context:
         result = save_proven(
             context,
             repository,

@@ -25,6 +25,7 @@ from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, option_markers, restore
 from hasteward.pipelines.snapshots.catalog import snapshot_by_id
+from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
 
@@ -226,7 +227,8 @@ def _save_recovered(
 
     path = data_path(history.cluster, layout.file)
     time = last.time.astimezone(UTC).replace(microsecond=0)
-    return save_proven(context, history.repository, path, tags, produce, time=time).snapshot
+    with shared_lock(history.repository):
+        return save_proven(context, history.repository, path, tags, produce, time=time).snapshot
 
 
 def _restore_recovered(history: ClusterHistory, request: RestoreParameters, confirmed: Plan) -> RestoreResult:

@@ -70,6 +70,7 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
         return EarlierRun(agreed=True, journal=journal)
     if any(record.forward and _has_pending_capture(record) for record in journal.records):
         run.escrow.require()
+        run.escrow.expect_save()
     plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
     if any(record.backward for record in journal.records):
         plan = replace(plan, notes=(*plan.notes, "then the repair is planned again, and that plan is shown"))

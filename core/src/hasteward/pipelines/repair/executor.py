@@ -47,19 +47,22 @@ class RepairRun:
     def guarded(self) -> Iterator[None]:
         """Within the block, use a `context` that takes the cluster's Lease as soon as a plan is approved.
 
-        Nested blocks share the Lease, which is released at the end of the outermost block.
+        Nested blocks share the Lease, which is released at the end of the outermost block. The same goes for
+        the lock of the repository, which is taken just before the Lease if the plan saves something.
         """
         if self.is_guarded:
             yield
             return
         before = self.context
-        with guarded(before, lock=self.cluster) as context:
+        hold = contextlib.nullcontext(self.escrow.lock)
+        with guarded(before, hold=hold, lock=self.cluster) as context:
             self.context = self.escrow.context = context
             self.is_guarded = True
             try:
                 yield
             finally:
                 self.is_guarded = False
+                self.escrow.unlock()
         self.context = self.escrow.context = before
 
 

@@ -247,6 +247,8 @@ def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
         return _plan_and_run(run, None, before)
     require_admission(context, run.cluster, plan)
     last_step = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
+    if not plan.harmless:
+        run.escrow.expect_stop()
     with run.guarded():
         if not run.context.approve(describe_stop(run.cluster, plan, last_step)):
             if before.authority is Authority.DIVERGED and plan.harmless:
@@ -343,6 +345,8 @@ def _plan_and_run(
             silent=_undumpable_members(before),
         )
         plan = replace(plan, waits=(*plan.waits, *decision.waiting))
+        if escrow_steps or _has_capture(plan):
+            run.escrow.expect_save()
         title = f"repair {run.cluster.namespace}/{run.cluster.name}"
         if not run.context.approve(
             describe_repair(title, plan, before=escrow_steps, after=postponed_steps(carried))
@@ -351,6 +355,8 @@ def _plan_and_run(
         run.engine.require(Capability.HEAL)
         delete_helpers(run.context, run.cluster, helper_pods)
         _save_escrow(run, before, decision.targets, wanted=bool(escrow_steps))
+        if not _has_capture(plan):
+            run.escrow.unlock()  # The treatments can take hours.
         after = _conclude(run, execute_plan(run, plan, carried))
     return _final_result(result, after, decision.targets, run.escrow.snapshots)
 
@@ -398,6 +404,10 @@ def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, .
         run.escrow.require()
     require_admission(run.context, run.cluster, plan)
     return plan
+
+
+def _has_capture(plan: RepairPlan) -> bool:
+    return any(act.kind == CAPTURE for treatment in plan.treatments for act in treatment.acts)
 
 
 def _may_save(target: Target) -> bool:

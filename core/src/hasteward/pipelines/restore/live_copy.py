@@ -21,6 +21,7 @@ from hasteward.domain.snapshots.tags import PRE_RESTORE
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.common.approval import already_approved
+from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.ownership import read_identifiers
 from hasteward.pipelines.snapshots.sections import StoredSections
@@ -62,7 +63,8 @@ class LiveCopy:
         )
         path = data_path(self.cluster, layout.file)
         try:
-            saved = save_proven(context, self.repository, path, tags, self._dump)
+            with shared_lock(self.repository):
+                saved = save_proven(context, self.repository, path, tags, self._dump)
             if check:
                 snapshot = Snapshot(saved.snapshot, context.run.started, path, tags, tree="")
                 manifest = manifest_of(

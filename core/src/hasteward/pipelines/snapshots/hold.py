@@ -1,4 +1,4 @@
-"""Keep a prune from removing the snapshot that a run reads."""
+"""Take turns with prunes: wait for the repository, and keep them away while a run reads or saves."""
 
 from __future__ import annotations
 
@@ -9,15 +9,19 @@ from functools import cache
 from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.ports.optional import provides
-from hasteward.ports.repository import HoldingRepository, Repository
+from hasteward.ports.repository import HoldingRepository, LockPurpose, Repository, SharedRepository
 
 
-def hold_if_supported(repository: Repository, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
+def hold_if_supported(
+    repository: Repository, snapshot_id: str, purpose: LockPurpose = LockPurpose.URGENT_READ
+) -> AbstractContextManager[Callable[[], bool]]:
     """Return a context manager that keeps a prune from removing the snapshot.
 
     It yields a function that tells whether the snapshot is held, which is always False for a repository
     without `HoldingRepository.hold`.
     """
+    if provides(repository, SharedRepository):
+        return repository.lock(purpose, snapshot_id)
     if not provides(repository, HoldingRepository):
         return nullcontext(lambda: False)
     return repository.hold(snapshot_id)
@@ -25,7 +29,11 @@ def hold_if_supported(repository: Repository, snapshot_id: str) -> AbstractConte
 
 @contextmanager
 def snapshot_hold(
-    repository: Repository, snapshot: Snapshot, *, early: bool = False
+    repository: Repository,
+    snapshot: Snapshot,
+    *,
+    early: bool = False,
+    purpose: LockPurpose = LockPurpose.URGENT_READ,
 ) -> Iterator[Callable[[], None]]:
     """Yield a function that protects the snapshot from a prune until the end of the block.
 
@@ -40,7 +48,7 @@ def snapshot_hold(
             """Ask the repository for the hold, once. The returned function waits for it and says if it
             worked.
             """
-            return stack.enter_context(hold_if_supported(repository, snapshot.id))
+            return stack.enter_context(hold_if_supported(repository, snapshot.id, purpose))
 
         if early:
             begin()
@@ -58,3 +66,28 @@ def snapshot_hold(
                 )
 
         yield take
+
+
+@contextmanager
+def shared_lock(repository: Repository, purpose: LockPurpose = LockPurpose.WRITE) -> Iterator[None]:
+    """Wait until no other command needs the repository to itself, and keep it so during the block.
+
+    A run takes this before any lock in a database, the Lease or a pause, so that none is held while it waits.
+    """
+    with ExitStack() as stack:
+        if provides(repository, SharedRepository):
+            wait_for_lock = stack.enter_context(repository.lock(purpose))
+            wait_for_lock()
+        yield
+
+
+@contextmanager
+def write_hold(repository: Repository) -> Iterator[Callable[[], None]]:
+    """Yield a function that takes the `shared_lock` until the end of the block, as `guarded` expects it."""
+    with ExitStack() as stack:
+        yield lambda: stack.enter_context(shared_lock(repository))
+
+
+def must_wait(repository: Repository) -> bool:
+    """Return whether opening the repository has shown that a backup needs the `shared_lock` first."""
+    return provides(repository, SharedRepository) and repository.must_wait()

@@ -46,6 +46,11 @@ class ManifestReader:
         """Return whether an attempt to read the backup's manifest has failed."""
         return entry.manifest_id in self._read and self._read[entry.manifest_id] is None
 
+    @property
+    def has_failures(self) -> bool:
+        """Whether any attempt to read a manifest has failed."""
+        return any(manifest is None for manifest in self._read.values())
+
     def _fetch(self, entry: SnapshotEntry) -> Manifest | None:
         """Read the manifest from the cache, or else from the repository. Return None if both fail."""
         cached = self._cache.get(entry.manifest_id) if self._cache else None

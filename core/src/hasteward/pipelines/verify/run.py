@@ -30,7 +30,7 @@ from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions
-from hasteward.ports.repository import Repository
+from hasteward.ports.repository import LockPurpose, Repository
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +80,8 @@ def verify(
         warn(Warned("verify.other_series", f"{text}; --snapshot {newer.short_id} tries it"))
     manifest = read_manifest(repository, entry)
     require_format(entry.snapshot, manifest, engine.info.name, layout)
-    with (
-        guarded(context, hold=snapshot_hold(repository, entry.snapshot)) as guarded_context,
-        ExitStack() as stack,
-    ):
+    hold = snapshot_hold(repository, entry.snapshot, purpose=LockPurpose.READ)
+    with guarded(context, hold=hold) as guarded_context, ExitStack() as stack:
         writer = VerdictWriter(context, repository, entry, stack)
         test = RestoreTestRun(engine, guarded_context, cluster, repository, entry, manifest, writer)
         result = test.run(request.options)

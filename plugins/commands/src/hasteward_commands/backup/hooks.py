@@ -15,6 +15,7 @@ from hasteward.domain.events import PhaseStarted
 from hasteward.domain.hosts.command_secrets import masked_text
 from hasteward.domain.run import RunInfo
 from hasteward.domain.text import others_may_read
+from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward_commands.backup.after_hook import HookProgram, run_afterwards
 
 if TYPE_CHECKING:
@@ -70,14 +71,18 @@ class BackupWithHooks:
 
         Raises Refused if `before_backup` fails.
         """
-        if self.before and self.repository and not self.repository.claim:
-            # Fail early, so that the hook does not stop a service while the repository is unreachable.
-            run.repository(self.repository).open()
-        with ExitStack() as stack:
+        with ExitStack() as lock, ExitStack() as stack:
+            if self.before and self.repository and not self.repository.claim:
+                # Fail or wait now, so that the hook does not stop a service while no backup is possible.
+                repository = run.repository(self.repository, for_backup=True)
+                repository.open()
+                if must_wait(repository):
+                    lock.enter_context(shared_lock(repository))
             if self.after:
                 stack.enter_context(
                     run_afterwards(run, self.cluster.cluster, self._hook_program(run, "after", self.after))
                 )
+            stack.callback(lock.close)  # before `after_backup`, which may run a prune
             if self.before:
                 run.recorder.emit(PhaseStarted("hook", f"before_backup: {masked_text(self.before[0])}"))
                 if failure := self._hook_program(run, "before", self.before).run(run.recorder.detail):

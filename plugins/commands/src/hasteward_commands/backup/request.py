@@ -187,7 +187,7 @@ class BackupRequest:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
         engine = run.engine(self.cluster, Capability.DUMP)
         cluster = self.cluster.cluster
-        repository = run.repository(self.repository)
+        repository = run.repository(self.repository, for_backup=not run.dry_run)
         if self.usual_size is None:
             repository.prefetch("snapshots")
         permissions.require(run, self.cluster, engine, Capability.DUMP, repository=repository)

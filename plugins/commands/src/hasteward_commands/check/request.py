@@ -9,16 +9,19 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from hasteward.adapters.restic.failures import index_missing
 from hasteward.adapters.restic.program import program_name
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData
-from hasteward.domain.errors import ExitCode, HastewardError, Unproven
-from hasteward.domain.events import PhaseStarted, Progress
+from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, RunFailed, Unproven
+from hasteward.domain.events import PhaseStarted, Progress, StepDone
 from hasteward.domain.snapshots.damage import shorten_id
 from hasteward.domain.snapshots.listing import Snapshot, entries
 from hasteward.domain.units import counted
+from hasteward.pipelines.snapshots.hold import shared_lock
+from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.check.damage import (
     DamagedBackup,
@@ -86,7 +89,8 @@ class RepositoryCheckData(Result):
     left. `last` is the time of the last check before this one that read data and found no damage.
 
     `readAgain` is true if the files in which an earlier check found damage were read as well. `leftovers` is
-    the number of manifests without a backup that are no damage: those of runs that failed or have not ended.
+    the number of manifests without a backup that are no damage: those of runs that failed or have not
+    ended, and those that a prune is removing.
     """
 
     repository: str
@@ -138,6 +142,27 @@ class RepositoryCheckData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class _Inspection:
+    """What one pass over the repository has found. `suspects` are the files that later checks read again."""
+
+    records: CheckRecords
+    share: Share
+    access: AccessDamage
+    damage: Findings
+    suspects: frozenset[str]
+    snapshots: list[Snapshot]
+    damaged_backups: list[DamagedBackup]
+
+    @property
+    def findings(self) -> tuple[str, ...]:
+        return (*_access_findings(self.access), *self.damage.messages)
+
+    @property
+    def is_intact(self) -> bool:
+        return not self.findings and not self.damaged_backups
+
+
+@dataclass(frozen=True, slots=True)
 class CheckRequest:
     """Check the structure, and read a part of the data, so that daily checks read all of it within `days`.
 
@@ -153,15 +178,62 @@ class CheckRequest:
         """Check the repository, and report the damage and the backups that it affects.
 
         Files in which damage was found before are read again. The result is recorded in the repository;
-        nothing else is changed.
+        nothing else is changed. If it finds damage while a prune is at work, it waits for the prune, and
+        checks again.
         """
-        from hasteward_commands.check.restic import examine
-
         repository = run.repository(self.repository)
-        repository.prefetch("snapshots")
         with _explain_open_failure(self.repository.location):
             info = repository.open()
-            launcher = launcher_of(repository)
+        inspection = self._inspect_unless_pruned(run, repository)
+        if inspection is None:
+            run.recorder.emit(StepDone("check", "a prune has run meanwhile; the check begins again"))
+            with shared_lock(repository, LockPurpose.READ):
+                inspection = self._inspect_unless_pruned(run, repository)
+        if inspection is None:
+            raise _pruned_error(launcher_of(repository))
+        records, share, snapshots = inspection.records, inspection.share, inspection.snapshots
+        damaged_backups = inspection.damaged_backups
+        if inspection.is_intact:
+            records.record_clean_check(share, snapshots)
+        else:
+            records.record_damage(damaged_backups, inspection.suspects)
+        orphans = {manifest.id for manifest in orphaned_manifests(snapshots)}
+        data = RepositoryCheckData(
+            repository=info.id,
+            location=info.location,
+            time=run.begun,
+            whole=inspection.is_intact,
+            read=ShareData(share.parts, share.of),
+            last=records.last,
+            findings=inspection.findings,
+            next=tuple(_repair_steps(info.location, inspection.access, inspection.damage, damaged_backups)),
+            damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
+            clusters=_cluster_summaries(snapshots, damaged_backups),
+            read_again=bool(records.packs),
+            leftovers=len(orphans - {backup.snapshot.id for backup in damaged_backups}),
+        )
+        if inspection.is_intact and not data.backups:
+            run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
+        return data
+
+    def _inspect_unless_pruned(self, run: Execution, repository: Repository) -> _Inspection | None:
+        """Inspect the repository. Return None if what looks like damage may be the work of a prune."""
+        from hasteward_commands.check.restic import PruneWatch
+
+        watch = PruneWatch(launcher_of(repository))
+        try:
+            inspection = self._inspect(run, repository)
+        except RunFailed:
+            if watch.has_pruned():
+                return None
+            raise
+        return inspection if inspection.is_intact or not watch.has_pruned() else None
+
+    def _inspect(self, run: Execution, repository: Repository) -> _Inspection:
+        """Look for damage, and for the backups that it affects."""
+        from hasteward_commands.check.restic import examine
+
+        launcher = launcher_of(repository)
         before = repository.snapshots()
         records = CheckRecords(run, repository, self.repository.stall_seconds, before)
         share, again = self._shares(run, records)
@@ -172,10 +244,11 @@ class CheckRequest:
         subsets = _subsets(share) + _subsets(again) or [""]
         access, damage = examine(launcher, subsets, lambda count: run.recorder.emit(Progress("check", count)))
         broken = _affected_snapshots(run, launcher, damage, before)
-        # a check that ended early has not shown that the damage of before is gone
-        finished = not (damage.undelivered or damage.no_index)
-        if not finished:
+        suspects = damage.suspects
+        if damage.undelivered or damage.no_index:
+            # a check that ended early has not shown that the damage of before is gone
             broken |= {entry.snapshot.id for entry in entries(before) if entry.damaged}
+            suspects |= records.packs
         # list the snapshots again, because the manifest of a running backup is saved before the backup;
         # leave out damaged ones, which this machine's cache may still have
         snapshots = [
@@ -185,31 +258,7 @@ class CheckRequest:
         # If snapshot files are damaged, every orphaned manifest counts as a lost backup.
         seen = orphans if damage.snapshots or not orphans else records.seen_manifests()
         damaged_backups = find_damaged_backups(snapshots, broken, no_index=damage.no_index, seen=seen)
-        findings = (*_access_findings(access), *damage.messages)
-        is_intact = not findings and not damaged_backups
-        if is_intact:
-            records.record_clean_check(share, snapshots)
-        else:
-            records.record_damage(
-                damaged_backups, damage.suspects if finished else damage.suspects | records.packs
-            )
-        data = RepositoryCheckData(
-            repository=info.id,
-            location=info.location,
-            time=run.begun,
-            whole=is_intact,
-            read=ShareData(share.parts, share.of),
-            last=records.last,
-            findings=findings,
-            next=tuple(_repair_steps(info.location, access, damage, damaged_backups)),
-            damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
-            clusters=_cluster_summaries(snapshots, damaged_backups),
-            read_again=bool(records.packs),
-            leftovers=len(orphans - {shorten_id(backup.snapshot.id) for backup in damaged_backups}),
-        )
-        if is_intact and not data.backups:
-            run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
-        return data
+        return _Inspection(records, share, access, damage, suspects, snapshots, damaged_backups)
 
     def _shares(self, run: Execution, memory: CheckRecords) -> tuple[Share, Share]:
         """Return the share of the data that is due, and an extra share to reread because of earlier damage.
@@ -219,6 +268,15 @@ class CheckRequest:
         share = EVERYTHING if self.everything else share_due(run.begun, memory.last, self.days)
         again = share_to_reread(memory.packs, share)
         return (again, NOTHING) if again.whole else (share, again)
+
+
+def _pruned_error(launcher: Launcher) -> HastewardError:
+    text = "the state of the repository is not known"
+    return index_missing(text, launcher.location, launcher.named) or DependencyError(
+        f"{text}, because it was pruned during the check",
+        hint="run it again when the prune is done",
+        code="check.pruned",
+    )
 
 
 def _subsets(share: Share) -> list[str]:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 
+from hasteward.adapters.restic.disk import disk_of
 from hasteward.adapters.restic.failures import UNREACHABLE
 from hasteward.adapters.restic.location import local_path, redact_location
 from hasteward.adapters.restic.process import Launcher, Query, ResticStalled
@@ -99,32 +100,33 @@ def examine(
 
     The check takes no lock: a read-only repository cannot store one, a check can take hours in which backups
     must still work, and a killed check must not leave one behind. Files that a prune removes meanwhile look
-    like damage, so the check is then repeated once. Raises an error if it could not be completed, or may not
-    read a file.
+    like damage; see `PruneWatch`. Raises an error if it could not be completed, or may not read a file.
     """
-    with (
-        closing(_start_listing(launcher, "index")) as listing,
-        closing(_start_listing(launcher, "locks")) as locks,
-    ):
+    with closing(_start_listing(launcher, "locks")) as locks:
         access = _check_access_files(launcher, locks)
-        index_before = set(listing.answer().split())
-    for _ in range(2):
-        findings = functools.reduce(
-            operator.or_, (_check_subset(launcher, subset, tell) for subset in subsets)
-        )
-        if not findings.messages:
-            return access, findings
-        with closing(_start_listing(launcher, "index")) as listing:
-            index_after = set(listing.answer().split())
-        # only a prune or a repair removes index files
-        if index_before <= index_after:
-            return access, findings
-        index_before = index_after
-    raise DependencyError(
-        "the repository was pruned during the check, so its state is not known",
-        hint="run it again when the prune is done",
-        code="check.pruned",
-    )
+    findings = functools.reduce(operator.or_, (_check_subset(launcher, subset, tell) for subset in subsets))
+    return access, findings
+
+
+class PruneWatch:
+    """Notices whether a prune has been at work in the repository since this object was made."""
+
+    def __init__(self, launcher: Launcher) -> None:
+        self._launcher = launcher
+        disk = disk_of(launcher.location)
+        self._was_rebuilding_index = bool(disk and disk.may_lack_index())
+        self._files = self._list_files()
+
+    def has_pruned(self) -> bool:
+        """Return whether a snapshot or an index file has gone; a prune removes them before any data."""
+        return self._was_rebuilding_index or not self._files <= self._list_files()
+
+    def _list_files(self) -> set[bytes]:
+        with (
+            closing(_start_listing(self._launcher, "index")) as index,
+            closing(_start_listing(self._launcher, "snapshots")) as snapshots,
+        ):
+            return {*index.answer().split(), *snapshots.answer().split()}
 
 
 def _start_listing(launcher: Launcher, kind: str) -> Query:

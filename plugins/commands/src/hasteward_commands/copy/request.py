@@ -21,7 +21,7 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.snapshots.hold import hold_if_supported
-from hasteward.ports.repository import Repository
+from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.copy.rules import MissingBackup, missing_backups, not_arrived
 
@@ -199,7 +199,7 @@ def _copy_to_all(run: Execution, source: Repository, targets: Sequence[_CopyTarg
     """Copy to one target after the other, while a lock keeps prunes away from the source."""
     # The lock is on the whole repository, so any snapshot will do.
     any_backup = next(target.lacks[0].backup for target in targets if target.lacks)
-    with hold_if_supported(source, any_backup.id) as wait_for_lock:
+    with hold_if_supported(source, any_backup.id, LockPurpose.READ) as wait_for_lock:
         wait_for_lock()
         for target in targets:
             _copy_to_target(run, source, target)
