@@ -144,6 +144,7 @@ class EngineInfo:
 
     Restores: `dropped_tables` means that the engine accepts `RestoreOptions.table` without `rename`. It is
     not a `Feature`, because engines that declare all features would get it unintentionally.
+    `assigns_owner` decides from the engine's options whether it accepts `RestoreOptions.owner`.
     `new_host_restores` is called with the configuration table and the last backup of a cluster on a lost
     host. It returns the engine's options for each restore that ``config init`` prints; the default is one
     restore without options. `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for
@@ -177,6 +178,7 @@ class EngineInfo:
     new_host_restores: Callable[[Mapping[str, Value], Manifest], Sequence[Mapping[str, Value]]] | None = None
     shares: bool = False
     prefers_dump: bool = False
+    assigns_owner: Callable[[Mapping[str, Value]], bool] | None = None
     archives: Callable[[Mapping[str, Value]], bool] | None = None
     expects_recovery: Callable[[Mapping[str, Value]], bool] | None = None
 

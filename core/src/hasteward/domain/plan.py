@@ -36,6 +36,9 @@ class Plan:
 
     `about` identifies the work if the title does not. `after` is the last run that changed the target
     (`Restores.last`), so that the next change invalidates the token.
+
+    `alternatives` are other ways to run a restore, each as its purpose and the flags to add. Core turns them
+    into notes with the user's whole command, which an engine does not know.
     """
 
     title: str
@@ -45,6 +48,7 @@ class Plan:
     about: tuple[str, ...] = field(default=(), compare=False)
     after: str = field(default="", compare=False)
     verb: str = "replaces"
+    alternatives: tuple[tuple[str, str], ...] = ()
 
     @property
     def replaced(self) -> tuple[str, ...]:

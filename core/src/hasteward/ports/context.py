@@ -304,6 +304,9 @@ class RestoreOptions:
 
     `force_is_inherited` means that `force` comes from the environment or a configuration file. `skip_broken`
     turns `may_skip` on, and `replace_table` turns `may_replace_table` on. Neither overrides any other gate.
+
+    `owner` is a role of the target that gets all that is restored (see `EngineInfo.assigns_owner`). The
+    engine MUST refuse a role that the target lacks, and MUST NOT change the owner of anything else.
     """
 
     instance: int | None = None
@@ -318,6 +321,7 @@ class RestoreOptions:
     force_is_inherited: bool = field(default=False, repr=False)
     skip_broken: bool = field(default=False, repr=False)
     replace_table: bool = field(default=False, repr=False)
+    owner: str = field(default="", repr=False)
 
     @property
     def explicit_force(self) -> bool:

@@ -148,6 +148,7 @@ class CnpgEngine(EngineSpec):
             capture=DumpLayout("pgdata.tar", "physical"),
             features=frozenset(Feature),
             dropped_tables=True,
+            assigns_owner=lambda _options: True,
             shares=True,
             archives=lambda _options: True,
         )

@@ -25,6 +25,13 @@ def require_offered(engine: Engine, context: EngineContext, options: RestoreOpti
     require_consistent(options, dropped_tables=engine.info.dropped_tables)
     if options.databases:
         engine.require_options(Capability.RESTORE, "--database")
+    assigns_owner = engine.info.assigns_owner
+    if options.owner and not (assigns_owner and assigns_owner(context.options)):
+        raise InvalidInput(
+            f"engine {engine.info.name} does not offer --owner for {engine.layout(context.options).file}",
+            hint="omit it",
+            code="option.not_offered",
+        )
 
 
 def required_features(options: RestoreOptions) -> dict[Feature, str]:

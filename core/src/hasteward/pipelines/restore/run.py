@@ -386,7 +386,9 @@ class _RestoreRun:
         # The identifiers keep the plan's token from confirming a restore into a recreated cluster.
         identifiers = describe(self.identity.identifiers) if self.identity else ""
         about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *option_markers(options))
-        return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
+        plan = replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
+        command = f"{self.request.command} --snapshot {entry.snapshot.short_id}"
+        return with_alternatives(plan, command, options)
 
     def act(
         self, leased: EngineContext, entry: SnapshotEntry, source: StoredSections
@@ -434,8 +436,20 @@ def option_markers(options: RestoreOptions) -> tuple[str, ...]:
 
     For example, the token of an exact restore must not confirm a restore that skips objects.
     """
-    markers = {"skip-broken": options.skip_broken, "replace-table": options.replace_table}
+    markers = {
+        "skip-broken": options.skip_broken,
+        "replace-table": options.replace_table,
+        f"owner {options.owner}": options.owner,
+    }
     return tuple(marker for marker, is_given in markers.items() if is_given)
+
+
+def with_alternatives(plan: Plan, command: str, options: RestoreOptions) -> Plan:
+    """Return `plan` with a note for each of its alternatives. `command` repeats the restore."""
+    if options.explicit_force:
+        command += " --force"
+    notes = [f"{purpose}: {command} {flags}" for purpose, flags in plan.alternatives]
+    return replace(plan, notes=(*plan.notes, *notes), alternatives=())
 
 
 def _is_same_series(first: Snapshot, second: Snapshot) -> bool:

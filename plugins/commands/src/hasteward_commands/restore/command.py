@@ -71,6 +71,14 @@ REPLACE_TABLE = per_run(
     Kind.BOOLEAN,
     "Replace all rows of the existing --table, later writes too. No safety check is overridden.",
 )
+OWNER = per_run(
+    "new_owner",
+    Kind.TEXT,
+    "PostgreSQL: give the restored databases and their objects to this existing role. The backup's logins and"
+    " passwords are not restored.",
+    metavar="ROLE",
+    spelled="--owner",
+)
 KEEP_OLD = Setting(
     "keep_old",
     Kind.BOOLEAN,
@@ -121,6 +129,7 @@ _REPEATED = (
     TABLE,
     REPLACE_TABLE,
     AS,
+    OWNER,
     KEEP_OLD,
     AS_SUPERUSER,
     SKIP_BROKEN,
@@ -177,6 +186,7 @@ def _restore_options(inputs: Inputs, engine: str) -> RestoreOptions:
         force_is_inherited=settings.flag("force") and not inputs.typed("force"),
         skip_broken=settings.flag(SKIP_BROKEN.name),
         replace_table=settings.flag(REPLACE_TABLE.name),
+        owner=_flag_value(inputs, OWNER),
     )
 
 
@@ -228,6 +238,7 @@ COMMAND = Command(
         TABLE,
         REPLACE_TABLE,
         AS,
+        OWNER,
         KEEP_OLD,
         AS_SUPERUSER,
         SKIP_BROKEN,

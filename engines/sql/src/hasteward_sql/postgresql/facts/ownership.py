@@ -109,11 +109,11 @@ def rights_sql(before: Mapping[Key, str], after: Ownership) -> bytes:
     certain = before.keys() & after.owners.keys()
     for (kind, name), owner in owners.items():
         sql = f"ALTER {_ALTERED.get(kind, kind)} {name} OWNER TO {identifier(owner)};"
-        lines.append(sql if (kind, name) in certain else _if_exists(sql))
+        lines.append(sql if (kind, name) in certain else if_exists(sql))
     # a grantor who is not the owner needs access to the schema, so schemas come first
     for row in sorted(after.rights, key=lambda row: row["kind"] != "SCHEMA"):
         exists = (str(row["kind"]), str(row["name"])) in certain
-        lines += [sql if exists else _if_exists(sql) for sql in _object_privileges_sql(row)]
+        lines += [sql if exists else if_exists(sql) for sql in _object_privileges_sql(row)]
     for row in after.defaults:
         lines += _default_privileges_sql(row)
     return _section(lines)
@@ -162,7 +162,7 @@ def _with_fallback(line: str) -> str:
     return f"DO {literal(body)};"
 
 
-def _if_exists(sql: str) -> str:
+def if_exists(sql: str) -> str:
     """Wrap `sql` in a DO block that ignores the error if its object does not exist."""
     body = f"BEGIN {sql} EXCEPTION WHEN {_GONE} THEN NULL; END"
     return f"DO {literal(body)};"

@@ -15,6 +15,7 @@ from hasteward import (
     MAY_SKIP,
     EngineContext,
     HastewardError,
+    InvalidInput,
     Manifest,
     PhaseStarted,
     Plan,
@@ -68,6 +69,8 @@ from hasteward_sql.postgresql.restore.plan import (
     restore_plan,
 )
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
+from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
+from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned
 from hasteward_sql.postgresql.restore.preflight.selection import (
     expected_counts,
     select_databases,
@@ -113,14 +116,23 @@ def restore(
     server = survey_server(context, destination.login, loading=not options.table)
     require_free(context, destination.login, server.holders)
     context = with_unique_job(context, server)
+    if options.table and options.owner:
+        raise InvalidInput("--owner and --table exclude each other", code="setting.conflict")
     if options.table:
         return restore_table(
             context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
         )
+    owner_notes: list[str] = []
+    if options.owner:
+        owner = check_owner(context, destination, server, options.owner)
+        wanted = _databases_to_restore(context, destination, server, source.manifest, options)
+        source, owner_notes = reowned(source, wanted, owner)
     target = prepare(
         context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
     )
-    if not context.approve(replace(target.plan, after=restores_of(server).last)):
+    access = _check_access(context, destination, source, target)
+    plan = replace(target.plan, notes=(*owner_notes, *target.plan.notes), after=restores_of(server).last)
+    if not context.approve(access.in_plan(plan, options, databases=len(target.items))):
         return RestoreOutcome(planned_only=True)
 
     names = [item.name for item in target.items]
@@ -146,10 +158,20 @@ def restore(
                 outcome = replace(outcome, kept=drop_replaced(locked, target.items))
             record_writes(locked, outcome.kept)
 
+    access.report(context, destination)
     replica_status = wait_for_standbys(context, destination.login)
     if replica_status:
         return replace(outcome, checks=(*outcome.checks, replica_status))
     return outcome
+
+
+def _check_access(
+    context: EngineContext, destination: Destination, source: RestoreSource, target: PreparedRestore
+) -> AccessCheck:
+    """Find who loses access by the restore. A database that is filled in place keeps its privileges."""
+    swapped = () if target.in_place else target.items
+    incoming = [Incoming(item.live, item.dumped_as, item.entry) for item in swapped if item.live]
+    return check_restore(context, destination, source, incoming, grants=target.grants, foreign=target.foreign)
 
 
 def prepare(
@@ -201,7 +223,7 @@ def prepare(
     )
     notes += _scope_notes(manifest, server, wanted, lookalikes, leftover.names)
     notes += _omission_notes(manifest.catalog, server, wanted)
-    if options.from_cluster and new_roles and "unseen" not in manifest.catalog:
+    if options.from_cluster and new_roles and "unseen" not in manifest.catalog and not options.owner:
         notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
     session = session_database(context, server, {*names, *leftover.names})
     target = PreparedRestore(
@@ -251,9 +273,9 @@ def _databases_to_restore(
 
 
 def _restores_whole_server(manifest: Manifest, options: RestoreOptions) -> bool:
-    """Return whether all databases of the dumped server are restored under their own names."""
+    """Return whether all databases of the dumped server are restored under their own names and owners."""
     selects_all = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
-    return selects_all and not options.rename and not manifest.selected.databases
+    return selects_all and not (options.rename or options.owner or manifest.selected.databases)
 
 
 def _role_section_keys(manifest: Manifest, roles: Sequence[str]) -> tuple[str, ...]:
@@ -530,7 +552,7 @@ def _build_item(
         section=section,
         entry={**entry, "settings": settings, "counts": expected_counts(manifest, name)},
         live=server.databases.get(options.rename or name),
-        search_path=_owner_search_path(entry, manifest.catalog.get("roles", [])),
+        search_path=_owner_search_path(entry.get("dumped", entry), manifest.catalog.get("roles", [])),
         copy=options.is_copy,
         # Equal names do not prove that the original is gone: a rehearsal on another machine has them too.
         subscribes=options.original_is_gone,

@@ -34,6 +34,7 @@ from hasteward_sql.postgresql.restore.model import (
     ServerSurvey,
 )
 from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps, replica_steps
+from hasteward_sql.postgresql.restore.preflight.lost_access import check_undo
 from hasteward_sql.postgresql.restore.scripts import timescale
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
@@ -100,7 +101,8 @@ def undo_restore(
     names = [exchange.name for exchange in exchanges]
     context.share.require_undoable(chosen_run, names, subject, named=bool(run))
     notes = [*notes_for(names), *_check_renamable(destination, server, exchanges), *server.replica_notes]
-    plan = _plan(destination, chosen_run, exchanges, notes, half_loaded)
+    access = check_undo(context, destination, server, exchanges)
+    plan = _plan(destination, chosen_run, exchanges, [*access.notes, *notes], half_loaded)
     steps = (*plan.steps, *replica_steps(has_replicas=server.has_replicas))
     if not context.approve(replace(plan, steps=steps, after=restores.last)):
         return PutBack(chosen_run, planned_only=True)
@@ -111,6 +113,7 @@ def undo_restore(
     )
     undone = tuple(_describe_undone(exchange) for exchange in exchanges)
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
+    access.report(context, destination)
     wait_for_standbys(context, destination.login)
     return PutBack(chosen_run, undone, kept_names)
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 
 from hasteward import Manifest, RestoreSource, Section, SectionBytes, counted, some_of
+from hasteward_sql.changed_bytes import ChangedBytes
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE
 from hasteward_sql.mysql.collect.views import StrayViews, invalid_views_in, view_names_in
 from hasteward_sql.mysql.dump.definitions import orphaned_triggers
@@ -191,18 +192,6 @@ class _StoredSchema(DumpedTables):
         content = ", ".join(counts) or "empty"
         summary = f"{self.name} changed during the backup, and is restored as it was dumped ({content})"
         return ["; ".join([summary, *details])]
-
-
-@dataclass(frozen=True, slots=True)
-class ChangedBytes:
-    """The `SectionBytes` of an edited section. The stored bytes that it is made from are always verified."""
-
-    chunks: Chunks
-
-    def __iter__(self) -> Iterator[memoryview]:
-        return map(memoryview, self.chunks)
-
-    fed = __iter__
 
 
 @dataclass(frozen=True, slots=True)

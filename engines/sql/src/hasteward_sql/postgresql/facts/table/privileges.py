@@ -5,22 +5,15 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from hasteward_sql.postgresql.facts.encoding import decoded
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.statements import Chunks, parts
+from hasteward_sql.postgresql.facts.rights import Action, rights_in
+from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table.links import attempt
-from hasteward_sql.postgresql.facts.table.names import DOTTED, STRING, WORD, QualifiedName, unquote
+from hasteward_sql.postgresql.facts.table.names import DOTTED, QualifiedName
 
-_OF = rf"(?:TABLE|SEQUENCE|STATISTICS) (?P<of>{DOTTED})"
-_IF_EXISTS = re.compile(rf"DO E?({STRING});\n")
-_OWNER = re.compile(rf"ALTER {_OF} OWNER TO (?P<role>{WORD});")
-_REVOKE = re.compile(rf"REVOKE ALL ON {_OF} FROM PUBLIC, (?P<role>{WORD})")
-_GRANT = re.compile(
-    rf"(?:SET LOCAL SESSION AUTHORIZATION (?P<by>{WORD}); )?GRANT (?P<what>[A-Z]+(?: \({WORD}\))?) ON {_OF}"
-    rf" TO (?:PUBLIC|(?P<role>{WORD}))(?P<option> WITH GRANT OPTION)?;"
-)
+_RELATION = re.compile(rf"(?:TABLE|SEQUENCE|STATISTICS) ({DOTTED})")
 #: the number of privileges on a table before PostgreSQL 17
 _TABLE_PRIVILEGE_COUNT = 7
 
@@ -42,6 +35,14 @@ class ObjectPrivileges:
     owner: str = ""
     revoked: bool = False
     grants: list[Grant] = field(default_factory=list)
+
+    def given_to(self, owner: str) -> ObjectPrivileges:
+        """Return these privileges with `owner` in place of the former owner."""
+        grants = [
+            replace(grant, grantee=owner) if self.owner and grant.grantee == self.owner else grant
+            for grant in self.grants
+        ]
+        return ObjectPrivileges(owner, self.revoked, grants)
 
     def lacking(self, roles: Collection[str]) -> set[str]:
         """Return the grantees that are not among the existing `roles`, apart from PUBLIC and the owner."""
@@ -91,23 +92,14 @@ def read_privileges(
     That section is SQL: ALTER ... OWNER TO, REVOKE and GRANT. It is read to its end.
     """
     rights_by_name = {name: ObjectPrivileges() for name in names}
-    for _, statement in parts(section):
-        text = decoded(statement)
-        if do_block := _IF_EXISTS.fullmatch(text):
-            # The statement is wrapped as DO 'BEGIN statement ...'.
-            text = unquote(do_block[1]).replace("\\\\", "\\").removeprefix("BEGIN ")
-        match = _OWNER.match(text) or _REVOKE.match(text) or _GRANT.match(text)
-        if match is None:
-            continue
-        rights = rights_by_name.get(QualifiedName.of(match["of"]))
+    for right in rights_in(section):
+        relation = _RELATION.fullmatch(right.target)
+        rights = rights_by_name.get(QualifiedName.of(relation[1])) if relation else None
         if rights is None:
             continue
-        if match.re is _GRANT:
-            grantee = unquote(match["role"]) if match["role"] else ""
-            grantor = unquote(match["by"]) if match["by"] else ""
-            rights.grants.append(Grant(match["what"], grantee, grantor, match["option"] or ""))
-        else:
-            # The sequence of a column has no OWNER TO, so its owner is taken from the REVOKE.
-            rights.owner = unquote(match["role"])
-            rights.revoked |= match.re is _REVOKE
+        if right.action is Action.GRANT:
+            option = " WITH GRANT OPTION" if right.grantable else ""
+            rights.grants.append(Grant(right.privilege_on_column, right.roles[0], right.grantor, option))
+        rights.owner = right.owner or rights.owner
+        rights.revoked |= right.action is Action.REVOKE and not right.column
     return rights_by_name

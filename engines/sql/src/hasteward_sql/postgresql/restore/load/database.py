@@ -22,7 +22,7 @@ from hasteward_sql.postgresql.collect.client import (
     query_each,
     run_script,
 )
-from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, printable
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, encoded, printable
 from hasteward_sql.postgresql.facts.errors import (
     DENIED_OR_MISSING,
     is_privilege_error,
@@ -197,6 +197,9 @@ class DatabaseLoader:
     def _edits(self) -> Iterator[Edit]:
         """Yield the edits that the statements of this dump need, in the order in which they apply."""
         entry = self.item.entry
+        if policies := entry.get("policies"):  # rewritten for --owner
+            replacements = {encoded(dumped): encoded(changed) for dumped, changed in policies.items()}
+            yield lambda statement: replacements.get(statement, statement)
         if keys := entry.get("not_valid"):
             # A foreign key into a table whose rows are not in the dump cannot be validated.
             yield partial(not_valid, keys=keys, encoding=entry["encoding"])

@@ -65,8 +65,11 @@ def select_roles(catalog: Mapping[str, Any], options: RestoreOptions) -> list[st
     """Return the roles to restore: all roles of the snapshot, or only those that the named databases need.
 
     The selection is narrowed for a copy from another cluster, and after a point-in-time recovery. A recovery
-    goes into the same server, so any other role that is missing was dropped on purpose.
+    goes into the same server, so any other role that is missing was dropped on purpose. With ``--owner``,
+    only stand-ins without a login are created.
     """
+    if "stand_ins" in catalog:
+        return list(catalog["stand_ins"])
     is_narrowed = (options.from_cluster and options.is_copy) or "recovered" in catalog
     return needed_roles(catalog, options.databases if is_narrowed else ())
 

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from hasteward import Manifest, RestoreSource, Section, SectionBytes
+from hasteward_sql.changed_bytes import ChangedBytes
 from hasteward_sql.mysql.facts.scanner import Chunks, edited
-from hasteward_sql.mysql.restore.edits.catalog_correction import ChangedBytes
 from hasteward_sql.mysql.restore.edits.other_product.accounts import MovedAccount
 from hasteward_sql.mysql.restore.edits.other_product.conversion import Conversion
 from hasteward_sql.mysql.restore.edits.other_product.programs import converted_programs
