@@ -20,10 +20,16 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType, data
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
-from hasteward.pipelines.recover.hints import suggesting_alternatives
+from hasteward.pipelines.recover.hints import suggesting_alternatives, target_flags
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore import destination
-from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, option_markers, restore
+from hasteward.pipelines.restore.run import (
+    RestoreParameters,
+    RestoreResult,
+    option_markers,
+    restore,
+    with_alternatives,
+)
 from hasteward.pipelines.snapshots.catalog import snapshot_by_id
 from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
@@ -112,6 +118,8 @@ def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _R
             context=replace(context, check_lease=lambda: None), cluster=history.cluster, options=options
         )
     plan = _complete_plan(history, planned.plan, asked, expires)
+    if asked.restore:
+        plan = with_alternatives(plan, f"{command} {target_flags(asked)}", asked.restore)
     if not context.approve(plan):
         return None
 
