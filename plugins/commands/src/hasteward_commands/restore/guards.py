@@ -45,7 +45,9 @@ def guarded_context(owner: str, run: Execution, request: ClusterRequest) -> Iter
     def approve(plan: Plan) -> bool:
         # The token of a deleted object must not confirm a new object with the same name.
         about = plan.about or (plan.title,)
-        return context.approve(replace(plan, about=(owner, *about)))
+        # An offered command would put the repository's location into the object's status.
+        notes = tuple(note for note in plan.notes if ": hasteward restore " not in note)
+        return context.approve(replace(plan, about=(owner, *about), notes=notes))
 
     try:
         yield replace(context, approve=approve)
