@@ -1,10 +1,11 @@
-# ruff: noqa: F811 - imported fixtures
+# ruff: noqa: F811, S608 - imported fixtures; statements of a test
 """The application stays up during a restore: it writes, and it keeps transactions open."""
 
 from __future__ import annotations
 
 import contextlib
 import re
+import threading
 from collections.abc import Iterator
 from typing import Any
 
@@ -23,7 +24,8 @@ from tests.engines.sql.mysql.restore.test_concurrent_changes import (  # noqa: F
     server,
     watched,
 )
-from tests.engines.sql.mysql.restore.test_schema_copies import oracle, warned  # noqa: F401 - a fixture
+from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle, warned  # noqa: F401 - a fixture
+from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
 pytestmark = pytest.mark.servers
 
@@ -31,6 +33,16 @@ pytestmark = pytest.mark.servers
 IN_PLACE = "CREATE TABLE tiny.parts (n INT) PARTITION BY HASH (n) PARTITIONS 1;"
 WRITES = ("INSERT IGNORE INTO tiny.a VALUES (7)", "UPDATE tiny.a SET n = n + 10", "DELETE FROM tiny.a")
 CLOSED = "hasteward has not finished restoring this table"
+#: The option "cron" is the last row, and the table has no trigger.
+OPTIONS = """DROP DATABASE tiny; CREATE DATABASE tiny; USE tiny;
+CREATE TABLE options (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(40) UNIQUE, value TEXT);
+CREATE TABLE meta (option_id INT, FOREIGN KEY (option_id) REFERENCES options (id));
+INSERT INTO options (name) WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 150)
+  SELECT CONCAT(a.n, '-', b.n) FROM s a, s b;
+INSERT INTO options (name) VALUES ('cron');"""
+STORE_CRON = "INSERT INTO tiny.options (name) VALUES ('cron') ON DUPLICATE KEY UPDATE value = 'new';"
+FEW = "GRANT {} ON tiny.* TO few@localhost"
+TABLE_RIGHTS = "SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, DROP, REFERENCES"
 
 
 @contextlib.contextmanager
@@ -40,11 +52,64 @@ def writing(steward: Any, server: Any) -> Iterator[None]:
 
     def write() -> None:
         with contextlib.suppress(AssertionError):
-            server.sql(f"INSERT INTO tiny.a VALUES ({next(numbers)})")  # noqa: S608 - a number
+            server.sql(f"INSERT INTO tiny.a VALUES ({next(numbers)})")
 
     with watched(steward, write):
         yield
     server.sql("INSERT INTO tiny.a VALUES (999)")
+
+
+@contextlib.contextmanager
+def storing_cron(server: Any) -> Iterator[None]:
+    """The application stores its option all the time, also in the middle of one of our sessions."""
+    stop = threading.Event()
+
+    def store() -> None:
+        while not stop.is_set():
+            with contextlib.suppress(AssertionError):
+                server.sql(STORE_CRON)
+
+    application = threading.Thread(target=store)
+    application.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        application.join()
+
+
+@pytest.mark.parametrize("rights", ["", pytest.param(f"{TABLE_RIGHTS}, LOCK TABLES", marks=pytest.mark.long)])
+def test_the_application_cannot_take_a_key_of_the_backup(server: Any, steward: Any, rights: str) -> None:
+    server.sql(OPTIONS + IN_PLACE)
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+    if rights:
+        become(steward, server, FEW.format(rights))
+
+    with storing_cron(server):
+        steward.restore("tiny")
+
+    rows = "SELECT SUM(name = 'cron'), COUNT(*) FROM tiny.options USE INDEX ()"
+    assert server.sql(STORE_CRON + rows).split() == ["1", "22501"]
+    assert "hasteward" not in server.content("tiny")
+
+
+@needs_mysql
+@pytest.mark.long
+@pytest.mark.parametrize("server", ["oracle"], indirect=True)
+def test_a_user_who_cannot_keep_writers_out_is_not_told_to_give_up_a_key(server: Any, steward: Any) -> None:
+    # A dump has six digits of a FLOAT, so the load meets a duplicate whose origin it cannot know.
+    server.sql(
+        f"{OPTIONS} CREATE TABLE sizes (f FLOAT UNIQUE); INSERT INTO sizes VALUES (7654321), (7654322)"
+    )
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+    become(steward, server, FEW.format(TABLE_RIGHTS))
+
+    with pytest.raises(RunFailed, match="an application may have written to tiny") as raised:
+        steward.restore("tiny")
+
+    assert (raised.value.code, "--force" in raised.value.hint) == ("restore.failed", False)
 
 
 def test_a_table_that_a_crash_left_without_triggers_opens_only_with_them(server: Any, steward: Any) -> None:

@@ -1,4 +1,4 @@
-"""The application works on restored data: no number is given out twice, and no write passes a trigger."""
+"""The application works on restored data: no number is given out twice, and no write meets the load."""
 
 from __future__ import annotations
 
@@ -116,8 +116,6 @@ def test_a_table_that_comes_back_skips_the_numbers_of_other_tables(app: Postgres
 
 
 def test_a_superusers_application_cannot_write_during_the_load(app: Postgres, keeper: Any) -> None:
-    trigger = "BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()"
-    app.psql(f"CREATE TRIGGER audit {trigger}", "app")
     keeper.backup()
     app.psql("DROP DATABASE app")
     answers = []

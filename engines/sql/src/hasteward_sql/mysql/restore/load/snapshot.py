@@ -42,7 +42,7 @@ from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.facts.preamble import SelectsSchemaError, checked_head
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.facts.quoting import identifier
-from hasteward_sql.mysql.facts.rejections import rejection_in
+from hasteward_sql.mysql.facts.rejections import Rejection, rejection_in
 from hasteward_sql.mysql.facts.scanner import Chunks
 from hasteward_sql.mysql.facts.table_filter import (
     detached_definition,
@@ -243,6 +243,8 @@ class _Loader:
     #: small schemas share a session up to so many bytes, because starting one takes longer than their rows
     batch_bytes: int
     waiting: list[tuple[RestoreItem, bytes]] = field(default_factory=list)
+    #: the size of the `waiting` schemas in the snapshot, without their write barriers
+    waiting_bytes: int = 0
     begun: list[SchemaLoader] = field(default_factory=list)
     #: the last schema that is loaded while no other is
     last_exclusive: SchemaLoader | None = None
@@ -258,12 +260,12 @@ class _Loader:
         adapt = partial(_apply_adapters, adapters)
         spans = self.spans[item.name]
         is_small = section.length <= self.batch_bytes and not exclusive and not spans
-        waiting_bytes = sum(len(data) for _, data in self.waiting)
-        if not is_small or waiting_bytes + section.length > self.batch_bytes:
+        if not is_small or self.waiting_bytes + section.length > self.batch_bytes:
             self.flush()
         if is_small:
             data = _join_chunks(adapt(checked_head(chunks, strip=self.plain)))
             self.waiting.append((item, data))
+            self.waiting_bytes += section.length
             return
         pieces = self._begin([item], adapt, exclusive=exclusive)
         if spans:
@@ -277,6 +279,7 @@ class _Loader:
     def flush(self) -> None:
         """Start loading the small schemas that are waiting, together in one session."""
         waiting, self.waiting = self.waiting, []
+        self.waiting_bytes = 0
         if waiting:
             # The waiting data is adapted already, so `iter` serves as a filter that changes nothing.
             pieces = self._begin([item for item, _ in waiting], iter, exclusive=False)
@@ -288,6 +291,7 @@ class _Loader:
         for pieces in self.begun:
             for schema, rejection in pieces.rejected.items():
                 if rejection is not None:
+                    _require_only_dumped_rows(self.server, by_schema[schema], rejection)
                     with contextlib.closing(self._read_again(by_schema[schema])) as chunks:
                         self._salvage(items).name_object(schema, chunks, rejection)
 
@@ -298,6 +302,7 @@ class _Loader:
         for pieces in self.begun:
             for schema, rejection in pieces.rejected.items():
                 item = by_schema[schema]
+                _require_only_dumped_rows(self.server, item, rejection)
                 _require_closed(self.server, item)
                 text = f"an object was rejected, so {item.names.live} is loaded again, table by table"
                 self.context.reporter.emit(StepDone("restore", text))
@@ -353,6 +358,29 @@ class _Loader:
         self.created.update(item.names.new for item in items)
 
 
+def _require_only_dumped_rows(server: Server, item: RestoreItem, rejection: Rejection | None) -> None:
+    """Raise RunFailed if the server may have rejected the backup's rows because of an application's rows.
+
+    The user would otherwise be told to give up a key of a sound backup.
+    """
+    if not (rejection and rejection.of_rows and item.barriers and item.barriers.admits_rows):
+        return
+    schema = item.names.live
+    raise RunFailed(
+        f"an application may have written to {schema} during the load, because {server.user} can neither"
+        f" create triggers nor lock out writers there: {rejection.reason}",
+        hint=f"stop the application, or {_how_to_allow_triggers(server, schema)}; then restore again",
+        code="restore.failed",
+    )
+
+
+def _how_to_allow_triggers(server: Server, schema: str) -> str:
+    return (
+        f"give {server.user} TRIGGER on {schema}; with a binary log, also SET GLOBAL"
+        " log_bin_trust_function_creators = 1 (a managed service has a parameter for it)"
+    )
+
+
 def _require_closed(server: Server, item: RestoreItem) -> None:
     """Raise RunFailed if an application could have written to a schema that has to be loaded again.
 
@@ -365,8 +393,7 @@ def _require_closed(server: Server, item: RestoreItem) -> None:
     raise RunFailed(
         f"to skip an object, {schema} has to be loaded again, which would discard an application's rows:"
         f" {server.user} cannot create the triggers that keep writes out",
-        hint=f"give {server.user} TRIGGER on {schema}; with a binary log, also SET GLOBAL"
-        " log_bin_trust_function_creators = 1 (a managed service has a parameter for it); then restore again",
+        hint=f"{_how_to_allow_triggers(server, schema)}; then restore again",
         code="restore.failed",
     )
 
@@ -446,13 +473,14 @@ def _choose_spans(
     A span locates such a table in the dump; with ``indexes=0``, the table has its indexes from the start.
     Indexes are built after the rows only while there is disk space to sort them, and not in a schema with
     foreign keys to or from other schemas. In Galera they never are, because the whole cluster accepts no
-    write while an index is built.
+    write while an index is built. A schema that only locks can guard from an application has no spans.
     """
     chosen: dict[str, list[Span]] = {}
     space = None if server.galera else room.sort_space
     for item in items:
         chosen[item.name] = []
-        if item.table:
+        is_open = item.barriers and item.barriers.every_table and not item.barriers.closes_schema
+        if item.table or is_open:
             continue
         for numbers in item.entry.get("spans", ()):
             span = Span(*numbers)

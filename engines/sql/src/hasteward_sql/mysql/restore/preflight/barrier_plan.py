@@ -21,8 +21,8 @@ def with_barriers(
 ) -> tuple[RestoreItem, ...]:
     """Return `items`, with write barriers for the schemas that are loaded under their live names.
 
-    An application can reach such a schema during the load. It must not write before the triggers and counters
-    are in place, nor while the schema may still be loaded a second time.
+    An application can reach such a schema during the load. It must not write before the rows, triggers and
+    counters are in place, nor while the schema may still be loaded a second time.
     """
     exposed = [item for item in items if item.names.in_place]
     if server.scratch or not exposed:
@@ -33,13 +33,18 @@ def with_barriers(
     barriers = {}
     for item in exposed:
         referenced = {table for schema, table in parents if schema == item.names.live}
-        if triggered[item.name] or referenced or has_sequences or server.omissions.allowed:
+        # No application knows the name of a copy that was made with --as.
+        is_known = item.names.live.lower() == item.name.lower()
+        every_table = is_known or server.omissions.allowed
+        if every_table or triggered[item.name] or referenced or has_sequences:
             barriers[item.name] = WriteBarriers(
                 server,
                 triggered[item.name],
                 referenced,
-                every_table=server.omissions.allowed,
+                every_table=every_table,
+                reloadable=server.omissions.allowed,
                 may_trigger=may_create_triggers(context, server, item.names.live),
+                may_lock=not server.privileges.lacks(["LOCK TABLES"], item.names.live),
             )
     return tuple(replace(item, barriers=barriers.get(item.name)) for item in items)
 

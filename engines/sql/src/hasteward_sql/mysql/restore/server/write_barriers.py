@@ -1,11 +1,12 @@
 # ruff: noqa: S608 - words of ours
-"""Keeps the application from writing to a table that has its live name, but not yet its triggers or counters.
+"""Keeps the application from writing to a table that has its live name, but lacks rows, triggers or counters.
 
 A barrier consists of triggers that raise an error, and of a check that no row passes. The check is created
 with the table, so there is no moment without a barrier. No name changes, so filtered replicas follow.
 
 MariaDB lets our sessions switch checks off. There the check stays during the load and costs nothing; only
-DELETE needs a trigger. In MySQL the check gives way to triggers that let our sessions pass.
+DELETE needs a trigger. In MySQL the check gives way to triggers that let our sessions pass. If the user
+cannot create triggers, it gives way to a lock, which the loading session holds until the table has its rows.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from hasteward_sql.mysql.facts.scanner import (
     tokens,
     with_clauses,
 )
+from hasteward_sql.mysql.facts.table_filter import begins_table, ends_tables
 from hasteward_sql.mysql.restore.server.blockers import LockRetry
 
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
@@ -118,20 +120,33 @@ class WriteBarriers:
     `referenced` tables, whose counters may have to be raised first. The same holds for the sequences that
     column defaults use.
 
-    `every_table` is set if the schema may be loaded a second time, which would discard what was written.
-    `may_trigger` says whether the user can create triggers in the schema.
+    `every_table` is set if an application may know the schema's name. Its row could take a key that a row of
+    the backup needs, and the load would fail. A `reloadable` schema may be loaded a second time, which would
+    discard what was written. `may_trigger` and `may_lock` say what the user can do in the schema.
     """
 
     server: Server
     triggered: Collection[str]
     referenced: Collection[str]
     every_table: bool = False
+    reloadable: bool = False
     may_trigger: bool = False
+    may_lock: bool = False
 
     @property
     def closes_schema(self) -> bool:
         """Whether the application can add no row: every table gets a barrier, of triggers or a check."""
         return self.every_table and (self.may_trigger or self._passes_checks)
+
+    @property
+    def locks_tables(self) -> bool:
+        """Whether a lock stands in for the barrier. All rows of a table must then go through one session."""
+        return self.every_table and not self.closes_schema and self.may_lock and self._has_mysql_checks
+
+    @property
+    def admits_rows(self) -> bool:
+        """Whether an application can add a row to a table before the table has the backup's rows."""
+        return self.every_table and not (self.closes_schema or self.locks_tables)
 
     def added_to(self, chunks: Chunks) -> Iterator[bytes]:
         """Return one session's part of a dump, with barriers that keep other sessions from writing.
@@ -144,6 +159,8 @@ class WriteBarriers:
             nonlocal has_sent_pass
             kind, table = created_table(unit) or ("", "")
             data = self._with_barrier(table, unit.data) if kind == "TABLE" else unit.data
+            if self.locks_tables and (begins_table(unit) or ends_tables(unit)):
+                data = script(["UNLOCK TABLES"]) + data
             if unit.kind is UnitKind.STATEMENT and not has_sent_pass:
                 has_sent_pass = True
                 return data + script([PASS_BARRIERS])
@@ -156,30 +173,41 @@ class WriteBarriers:
         """Whether CHECK constraints apply to the application's sessions, while our sessions disable them."""
         return self.server.found.get("check_constraint_checks") == "ON"
 
+    @property
+    def _has_mysql_checks(self) -> bool:
+        """Whether the server enforces CHECK constraints for all sessions, ours included."""
+        return self.server.flavour is Flavour.MYSQL and self.server.release >= _CHECKS_SINCE
+
     def _with_barrier(self, table: str, create: bytes) -> bytes:
         """Return a CREATE TABLE statement together with a write barrier, if the table needs a barrier.
 
         Where our sessions bypass checks, the barrier is a check, with at most a trigger against DELETE.
-        Otherwise it is three triggers, and in MySQL a check covers the moment until they exist.
+        Otherwise it is three triggers or a lock, and in MySQL a check covers the moment until they exist.
         """
         server = self.server
         if server.lower_case:
             table = table.lower()
-        gets_triggers = table in self.triggered or (self.every_table and self.may_trigger)
-        # Its sequence or AUTO_INCREMENT may have to be raised before the application draws from it.
-        has_counter = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
-        may_close = self._passes_checks or self.may_trigger
-        if not (gets_triggers or self.closes_schema or (has_counter and may_close)):
-            return create
-
         _, definitions, options = clauses(create)
         can_drop_check = not _ALTERABLE.isdisjoint(tokens(options))
+        gets_triggers = table in self.triggered or (self.reloadable and self.may_trigger)
+        # Its sequence or AUTO_INCREMENT may have to be raised before the application draws from it.
+        has_counter = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
+        # The other storage engines have no unique keys, or keep their rows elsewhere.
+        awaits_rows = self.every_table and can_drop_check
+        may_close = self._passes_checks or self.may_trigger
+        is_closed = gets_triggers or (may_close and (has_counter or awaits_rows))
+        if not (is_closed or (awaits_rows and self.locks_tables)):
+            return create
+
         name = identifier(barrier_name(table))
         # the backup of an incomplete schema has the check already
         definitions = [clause for clause in definitions if name.encode() not in clause]
         with_check = with_clauses(
             create, [*definitions, f"CONSTRAINT {name} CHECK ({_FAILING_CHECK})".encode()]
         )
+        drop_check = f"ALTER TABLE {identifier(table)} DROP CHECK {name}"
+        if not is_closed:
+            return with_check + script([f"LOCK TABLES {identifier(table)} WRITE", drop_check])
         verb = "CREATE OR REPLACE" if server.flavour is Flavour.MARIADB else "CREATE"
         if self._passes_checks and can_drop_check:
             no_delete = script([f"{verb} {_trigger_sql(table, 'DELETE', _REFUSE)}"])
@@ -189,8 +217,8 @@ class WriteBarriers:
 
         triggers = "".join(f"{verb} {_trigger_sql(table, event, _REFUSE_OTHERS)};;\n" for event in _EVENTS)
         barrier = encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
-        if server.flavour is Flavour.MYSQL and server.release >= _CHECKS_SINCE and can_drop_check:
-            return with_check + barrier + script([f"ALTER TABLE {identifier(table)} DROP CHECK {name}"])
+        if self._has_mysql_checks and can_drop_check:
+            return with_check + barrier + script([drop_check])
         return create + barrier
 
 

@@ -30,9 +30,10 @@ from hasteward_sql.postgresql.restore.scripts import timescale
 #: Returns the statement that stores a mark for a database; the mark None removes it.
 _MarkStatement = Callable[[str, str | None], str]
 _ICU_FROM = 15
-#: Set while a database with triggers is loaded under the application's name. No privilege keeps out an
-#: application that is a superuser or shares our login, and its writes would pass the tables before their
-#: triggers exist. Our sessions override it. The rare spelling tells it from a setting of the user's.
+#: Set while a database is loaded under the application's name. No privilege keeps out an application that
+#: is a superuser or shares our login. Its rows would pass the tables before their triggers exist, and could
+#: take the keys of the backup's rows.
+#: Our sessions override it. The rare spelling tells it from a setting of the user's.
 WRITE_GUARD = "default_transaction_read_only=Yes"
 #: For a row `s` of pg_stat_replication. Some clients only receive WAL, and a sender that is connected to a
 #: database serves a logical subscriber. Without pg_monitor, the state of all is hidden.
@@ -140,9 +141,8 @@ def prepare_database(login: Login, item: DatabaseRestore, *, leave_out: bool = F
     # The content may depend on the settings, so they are applied before the load.
     lines = [f"ALTER DATABASE {name} RESET ALL;", *settings_of(item.new_name, item)]
     if item.loaded_as != item.new_name:
-        # The application can find it under this name, and must not write before the triggers exist.
-        if item.may_have("triggers"):
-            lines.append(f"ALTER DATABASE {name} {set_clause(WRITE_GUARD)};")
+        # The application can find it under this name, and must not write before the keys and triggers exist.
+        lines.append(f"ALTER DATABASE {name} {set_clause(WRITE_GUARD)};")
         lines.append(f"ALTER DATABASE {name} RENAME TO {identifier(item.loaded_as)};")
     return "\n".join([script, *lines, timescale.pause(item)])
 
