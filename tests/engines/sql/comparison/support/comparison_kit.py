@@ -114,10 +114,11 @@ class Shop:
         secret = folder / "secret"
         secret.touch(mode=0o600)
         secret.write_text(PASSWORD)
-        self.flags = (
-            *("-e", "standalone", "-c", "shop", "--db-type", server.kind, "--database", DATABASE),
+        self._server_flags = (
+            *("-e", "standalone", "-c", "shop", "--db-type", server.kind),
             *("--via", shlex.join(server.prefix), "--secret-file", str(secret)),
         )
+        self.flags = (*self._server_flags, "--database", DATABASE)
         repository = FakeRepository(chunk=65536)
         self._world = World(repository=lambda *_: repository)
         self._capture = capture
@@ -130,7 +131,8 @@ class Shop:
 
     def hasteward(self, *arguments: str, status: int = 0) -> Done:
         earlier_output = self._capture.readouterr().out
-        code = main([*arguments, *self.flags, "--backups-path", "/nowhere/store"], self._world)
+        flags = (*self.flags, "--backups-path", "/nowhere/store")
+        code = main([*arguments, *(self._server_flags if arguments[0] == "undo" else flags)], self._world)
         output, errors = self._capture.readouterr()
         print(earlier_output, shlex.join(arguments), output, errors, sep="\n")  # shown if the test fails
         assert code == status, output + errors

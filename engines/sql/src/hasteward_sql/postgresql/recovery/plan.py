@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, RestoreOptions, Selection, some_of
+from hasteward_sql.comparison.replaced_keys import NOT_CHECKED_YET
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
@@ -72,7 +73,7 @@ def with_restore(
         if replacement:
             replaced.append(replacement.gives_up)
             # The table is logged, so the notes on unlogged tables do not apply.
-            notes = list(replacement.notes())
+            notes = [*replacement.notes(), NOT_CHECKED_YET]
     else:
         _check_new_name(destination, server, options.rename)
     absent = [name for name in options.databases if name not in server.databases]

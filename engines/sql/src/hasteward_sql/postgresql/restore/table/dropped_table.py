@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from hasteward import EngineContext, HastewardError, Refused, Warned
+from hasteward_sql.comparison.replaced_keys import dropped_table_notes
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query, query_all
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -100,6 +101,9 @@ class DroppedTable:
         yield "it gets its keys, indexes, defaults, sequences, triggers, row security and privileges"
         if any(link.key for link in whole.links):
             yield "writes to the other table of a foreign key wait while its rows are checked"
+        restored = whole.table.qualified
+        into_it = [link for link in whole.links if link.key and link.other == restored != link.table]
+        yield from dropped_table_notes(str(link.table) for link in into_it)
         if {TableObjectKind.SEQUENCE, TableObjectKind.SERIAL, TableObjectKind.IDENTITY} & {
             *whole.objects.values()
         }:

@@ -7,9 +7,10 @@ those rows, so it keeps what was written since the restore.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from hasteward import EngineContext, Plan, PutBack, Refused, Reversal, RunFailed, Step, counted
+from hasteward_sql.comparison.replaced_keys import KeyDoubts
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -37,6 +38,7 @@ from hasteward_sql.postgresql.restore.table.existing_table import (
     count_rows,
     read_existing,
 )
+from hasteward_sql.postgresql.restore.table.key_check import doubts_of_undo, record_sql
 from hasteward_sql.postgresql.restore.table.load import TableBuild, TableLoad
 from hasteward_sql.postgresql.restore.table.row_exchange import RowExchange, create_holder, kept_rows
 from hasteward_sql.postgresql.restore.table.undo import LiveTable
@@ -51,6 +53,8 @@ class RowReplacement:
     table: ExistingTable
     rows: LiveRows
     kept: QualifiedName | None
+    #: known only once the incoming rows have been compared with the live rows
+    doubts: KeyDoubts = field(default_factory=KeyDoubts)
 
     @classmethod
     def planned(
@@ -88,8 +92,9 @@ class RowReplacement:
         return Step(text, Reversal.REVERSIBLE if self.kept else Reversal.FORWARD_ONLY)
 
     def notes(self) -> Iterator[str]:
-        """Yield the plan's notes about side effects: locks, triggers, large objects and subscribers."""
+        """Yield the plan's notes about keys in doubt, locks, triggers, large objects and subscribers."""
         table = self.table
+        yield from self.doubts.notes
         locked = dict.fromkeys([table.name, *(link.table for link in table.links)])
         yield f"reads and writes wait while the rows are replaced: {some([str(name) for name in locked])}"
         parents = [str(parent) for parent in table.parents if parent not in locked]
@@ -156,6 +161,7 @@ class RowReplacement:
             database = locked.survey.databases[table.database].oid
             kept = AddedTable(run.id, run.job, database, table.oid, self.kept.name, rows_of=rows_of)
             record = record.with_table(kept)
+            cleanup = record_sql(self.doubts, self.kept) + cleanup
         script = exchange.script() + cleanup + sequences.advance(run.job, table=table.oid)
         try:
             output = locked.commit(record, script, f"replacing the rows of {table}", database=table.database)
@@ -164,6 +170,7 @@ class RowReplacement:
             if refusal is None:
                 raise
             raise refusal from error
+        self.doubts.warn(locked.context)
         lines = sequences.parse_advanced(output, run.job)
         count = kept_rows(output)
         if count is not None:
@@ -217,6 +224,8 @@ def undo_replacement(
     rows_at = f"they are in {kept}"
     table = _table_of(context, login, kept, rows_at)
     replacement = RowReplacement.planned(context, login, table, keep=True)
+    holder = QualifiedName(kept.schema, kept.added.name)
+    replacement = replace(replacement, doubts=doubts_of_undo(context, login, table, holder))
     locks = TableLocks(context, login, table.database, table.links, table.oid, parents=table.parents)
     plan = Plan(
         title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
@@ -238,9 +247,7 @@ def undo_replacement(
         destination.check_unchanged(context)
         record = locked.swapped(undo=True).without_table(kept.added)
         with locks.named_on_timeout():
-            lines = replacement.commit(
-                locked, record, QualifiedName(kept.schema, kept.added.name), rows_at=rows_at
-            )
+            lines = replacement.commit(locked, record, holder, rows_at=rows_at)
     wait_for_standbys(context, login)
     return PutBack(run, (f"table {table} has its earlier rows again", *lines), replacement.kept_names)
 
