@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import ComparedTable, RowCounts, TableNote, counted
+from hasteward_sql.comparison.counter_notes import counter_notes
 from hasteward_sql.comparison.dialect import Dialect
 from hasteward_sql.comparison.graph import Reason
 from hasteward_sql.comparison.repairs import TableRepair
@@ -79,6 +80,7 @@ def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) ->
         *_about_inserts(repair),
         *_about_updates(repair),
         *_about_writes(repair),
+        *counter_notes(repair.script()),
     )
     return ComparedTable(dialect.shown(table.name), counts, notes)
 

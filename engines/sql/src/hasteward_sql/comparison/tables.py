@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Final
 
 from hasteward import TableNote
+from hasteward_sql.counters import CounterPosition
 
 #: The parts of a table's name within its database, without quotes: ``("public", "orders")``, ``("orders",)``.
 TableName = tuple[str, ...]
@@ -31,6 +32,8 @@ class Column:
     fold: Callable[[bytes], bytes] | None = field(default=None, compare=False)
     #: the next value of the sequence or AUTO_INCREMENT that fills the column; None if none is known
     next_number: int | None = field(default=None, compare=False)
+    #: that counter, for the note that the script may raise it
+    counter: CounterPosition | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from typing import Any, cast
 from hasteward import TableNote, Unproven
 from hasteward_sql.comparison.dialect import TakeRows
 from hasteward_sql.comparison.tables import SEPARATOR, Column, ForeignKey, Table, TableName
+from hasteward_sql.counters import CounterPosition
 from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, INCOMPLETE, MARKER_TABLE, SWAPPED, WAITING
 from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX
 from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL, DumpedTable, read_definition
@@ -36,6 +37,7 @@ from hasteward_sql.mysql.restore.counters.number_feeds import feeds_of_programs
 _BLOCK_BYTES = 64 * 1024
 #: the ROW END of a current row: before and since MariaDB 11.5, and in a transaction-precise table
 _CURRENT = (b"2038-01-19 03:14:07.999999", b"2106-02-07 06:28:15.999999", b"18446744073709551615")
+_SEQUENCE_OPTIONS = re.compile(rb" increment by (?P<step>-?\d+) (?:cache (?P<cache>\d+)|nocache) ")
 _SETVAL = re.compile(rb"(?:DO|SELECT) SETVAL\((%b), *(-?\d+)" % NAME)
 
 
@@ -118,6 +120,7 @@ class SchemaReader:
         self._torn: set[str] = set()
         #: for each sequence, the first value that the server had not cached
         self._sequences: dict[str, int] = {}
+        self._caches_and_steps: dict[str, tuple[int, int]] = {}
 
     def begin(self, kind: str, name: str) -> None:
         """Start a section of the dump. All sections except this schema's tables and programs are ignored."""
@@ -161,10 +164,20 @@ class SchemaReader:
     def _with_counter(self, table: DumpedTable, column: Column) -> Column:
         """Return `column` with the next value of the AUTO_INCREMENT or the sequence that fills it."""
         if column.name == table.auto_column:
-            return replace(column, next_number=table.auto_increment)
+            counter = CounterPosition(f"AUTO_INCREMENT of {table.name}.{column.name}", table.auto_increment)
+            return replace(column, next_number=table.auto_increment, counter=counter)
         for feed in table.feeds:
-            if feed.holder.column == column.name.lower() and feed.origin.table[0] == self._schema:
-                return replace(column, next_number=self._sequences.get(self._fold_name(feed.origin.table[1])))
+            if feed.holder.column != column.name.lower():
+                continue
+            schema, name = feed.origin.table
+            label = f"sequence {feed.origin}"
+            uncached = self._sequences.get(self._fold_name(name)) if schema == self._schema else None
+            if uncached is None:
+                return replace(column, counter=CounterPosition(label, None))
+            cache, step = self._caches_and_steps.get(self._fold_name(name), (0, 1))
+            # The server may still have a whole cache of numbers to give out.
+            counter = CounterPosition(label, uncached - cache * step, step)
+            return replace(column, next_number=uncached, counter=counter)
         return column
 
     def _follow(self, unit: Unit) -> None:
@@ -182,6 +195,10 @@ class SchemaReader:
             raise Unproven(f"the dump of {self._schema} ends within a statement")
         elif (title := created_table(unit)) and title[0] == "TABLE" and not _is_our_table(title[1]):
             self._define(self._fold_name(title[1]), unit.data)
+        elif title and title[0] == "SEQUENCE" and (options := _SEQUENCE_OPTIONS.search(unit.data)):
+            # A step of 0 is left to auto_increment_increment.
+            step = int(options["step"]) or 1
+            self._caches_and_steps[self._fold_name(title[1])] = (int(options["cache"] or 0), step)
         elif unit.kind is UnitKind.STATEMENT and (setval := _SETVAL.match(unit.data)):
             self._sequences[self._fold_name(unquoted(setval[1]))] = int(setval[2])
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from hasteward_sql.comparison.tables import Column, ForeignKey, TableName
+from hasteward_sql.counters import CounterPosition
 from hasteward_sql.postgresql.comparison.values import fold_of
 from hasteward_sql.postgresql.facts.encoding import decoded, printable
 from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, masked, unquoted
@@ -50,6 +51,9 @@ _CASELESS_COLLATION = _pattern(
 _COLLATE = _pattern(rb" COLLATE ({qualified})\s*\Z")
 _NEXTVAL = re.compile(rb"DEFAULT \(*nextval\('((?:[^']|'')*)'::regclass\)")
 _IDENTITY = _pattern(rb" AS IDENTITY \(\s+SEQUENCE NAME ({qualified})")
+_SEQUENCE = _pattern(rb"CREATE (?:UNLOGGED )?SEQUENCE ({qualified})")
+_OWNED_BY = _pattern(rb"ALTER SEQUENCE (?P<sequence>{qualified}) OWNED BY {table}\.(?P<column>{name});")
+_INCREMENT = re.compile(rb"\n +INCREMENT BY (-?\d+)")
 _SETVAL = re.compile(rb"SELECT pg_catalog\.setval\('((?:[^']|'')*)', (-?\d+), (true|false)\)")
 _PARTITION_BY = _pattern(rb"\nPARTITION BY \w+ \(({names})\)")
 #: TimescaleDB's chunks inherit from their hypertable, and are used like partitions
@@ -144,8 +148,9 @@ class Schema:
         """The table `standalone` counts as a table of its own, even if it is a partition."""
         self.relations: dict[TableName, Relation] = {}
         self._standalone = standalone
-        #: the value that each sequence gives next, if its step is 1
+        #: the value that each sequence gives next, and its step
         self._next_numbers: dict[TableName, int] = {}
+        self._steps: dict[TableName, int] = {}
         self._domains: dict[str, DeclaredColumn] = {}
         self._caseless_collations: set[bytes] = set()
 
@@ -159,10 +164,16 @@ class Schema:
     def column(self, relation: Relation, name: str) -> Column:
         """Describe a column of `relation` for the comparison, with the next value of its sequence."""
         sequence = relation.columns.get(name, DeclaredColumn()).sequence
-        return replace(relation.column(name), next_number=self._next_numbers.get(sequence))
+        if not sequence:
+            return relation.column(name)
+        upcoming = self._next_numbers.get(sequence)
+        label = f"sequence {printable('.'.join(sequence))}"
+        counter = CounterPosition(label, upcoming, self._steps.get(sequence, 1))
+        return replace(relation.column(name), next_number=upcoming, counter=counter)
 
     def read(self, statement: bytes) -> None:
         """Record what a statement of the dump, in UTF-8, says about tables, keys, triggers and types."""
+        self._read_step(statement)
         if match := _ALTER_TABLE.match(statement):
             self._alter(self._table_in(match), statement[match.end() :])
         elif match := _UNIQUE_INDEX.match(statement):
@@ -176,14 +187,27 @@ class Schema:
             domain = self._column_of_type(match[2])
             domain.has_default |= b" DEFAULT" in masked(statement)
             domain.is_not_null |= b" NOT NULL" in masked(statement).partition(b"\n")[0]
+            domain.sequence = _sequence_in(statement) or domain.sequence
             self._domains[_type_text(match[1])] = domain
         elif match := _CASELESS_COLLATION.match(statement):
             self._caseless_collations.add(match[1])
         elif match := _SETVAL.match(statement):
-            is_called = match[3] == b"true"
-            self._next_numbers[_name_in_string(match[1])] = int(match[2]) + is_called
+            sequence = _name_in_string(match[1])
+            step = self._steps.get(sequence, 1) if match[3] == b"true" else 0
+            self._next_numbers[sequence] = int(match[2]) + step
+        elif match := _OWNED_BY.match(statement):
+            # Without a default, a trigger or the application fills the column from its sequence.
+            column = self._table_in(match).columns.get(names_of(match["column"])[0])
+            if column and not column.has_default:
+                column.sequence = names_of(match["sequence"])
         else:
             self._create(statement)
+
+    def _read_step(self, statement: bytes) -> None:
+        """Record the step of the sequence that a statement creates, by itself or for an identity column."""
+        if increment := _INCREMENT.search(statement):
+            if sequence := _SEQUENCE.match(statement) or _IDENTITY.search(statement):
+                self._steps[names_of(sequence[1])] = int(increment[1])
 
     def _table_in(self, match: re.Match[bytes]) -> Relation:
         """Return the table that a statement names.
