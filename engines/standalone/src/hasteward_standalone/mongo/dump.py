@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from datetime import datetime
 from typing import Any
 
@@ -31,6 +31,7 @@ from hasteward import (
 )
 from hasteward_sql import SIZED
 from hasteward_sql.gaps import LAG_SECONDS, or_without_database, stale
+from hasteward_sql.table_rows import TableRows
 from hasteward_standalone.mongo.collect.archive import (
     OPLOG,
     ArchiveWriter,
@@ -250,6 +251,7 @@ class _CatalogBuilder:
 
     def __init__(self) -> None:
         self._sizes: Counter[CollectionName] = Counter()
+        self._documents: dict[CollectionName, TableRows] = defaultdict(TableRows)
         self._views: set[CollectionName] = set()
         self._written: set[str] = set()
         self._is_first_entry = True
@@ -278,7 +280,10 @@ class _CatalogBuilder:
                 collection.name for collection in piece.collections if collection.kind is CollectionKind.VIEW
             }
         elif isinstance(piece, Documents) and piece.name != OPLOG:
-            self._sizes[piece.name] += sum(map(len, piece.documents))
+            owner = piece.name.owner
+            measured = self._documents[owner]
+            self._documents[owner] = measured.extended(piece.documents)
+            self._sizes[piece.name] += self._documents[owner].size - measured.size
         elif isinstance(piece, Documents):
             for operation in operations(entries_of(piece)):
                 if operation.verb == "create":
@@ -299,8 +304,10 @@ class _CatalogBuilder:
         databases: dict[str, Any] = {}
         for rank, (name, size) in enumerate(self._sizes.most_common()):
             if is_live(name):
-                entry = databases.setdefault(name.database, {"bytes": 0, "sizes": {}})
+                entry = databases.setdefault(name.database, {"bytes": 0, "sizes": {}, "documents": {}})
                 entry["bytes"] += size
+                if name not in self._views:
+                    entry["documents"][name.owner.collection] = str(self._documents[name.owner])
                 if rank < SIZED:
                     entry["sizes"][name.collection] = size
         catalog: dict[str, Any] = {"databases": databases}

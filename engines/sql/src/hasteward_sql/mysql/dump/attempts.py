@@ -34,6 +34,7 @@ from hasteward_sql.mysql.dump.section_writer import (
 from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEntry
+from hasteward_sql.mysql.facts.row_sizes import RowSizes
 
 #: an optional callback that receives names of schemas
 SchemasCallback = Callable[[Sequence[str]], None] | None
@@ -80,6 +81,7 @@ class SavedSchema:
     history: bool
     crossings: Sequence[CrossSchemaKey]
     changed: Sequence[str] = ()
+    row_sizes: RowSizes = field(default_factory=RowSizes)
 
 
 @dataclass(slots=True)
@@ -332,6 +334,7 @@ class DumpAttempts:
             empty=[table for table in source.empty.get(name, ()) if table in dumped.tables],
             history=source.has_history(name),
             crossings=source.crossings_of(name),
+            row_sizes=dumped.row_sizes,
         )
 
     def _record_failure(self, error: _ChangedError) -> None:

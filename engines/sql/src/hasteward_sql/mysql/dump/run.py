@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable
 from heapq import nlargest
 from operator import itemgetter
@@ -40,6 +41,7 @@ from hasteward_sql.mysql.dump.selection import warn_of_selection
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
+from hasteward_sql.table_rows import manifest_rows, referenced_tables
 
 #: the format that `dump` writes
 FORMAT = "mysql-sections-1"
@@ -184,12 +186,14 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
     for saved in attempts.saved.values():
         crossings += saved.crossings
     crossings += [key for key in attempts.source.crossings if key.schema not in attempts.saved]
+    referenced = _referenced_tables(attempts.saved.values())
+    schemas = {name: _schema_entry(server, saved, referenced[name]) for name, saved in attempts.saved.items()}
     return {
         "flavour": server.flavour.value,
         "lower_case_table_names": server.lower_case,
         "time_zone": server.zone,
         "one_moment": attempts.one_moment,
-        "schemas": {name: _schema_entry(server, saved) for name, saved in attempts.saved.items()},
+        "schemas": schemas,
         "without_rows": {name: saved.empty for name, saved in attempts.saved.items() if saved.empty},
         "crossings": [
             {
@@ -210,14 +214,32 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
     }
 
 
-def _schema_entry(server: Server, saved: SavedSchema) -> SchemaEntry:
+def _referenced_tables(dumps: Iterable[SavedSchema]) -> defaultdict[str, list[str]]:
+    """Return, by schema, the tables that foreign keys of other dumped tables refer to, parents first."""
+    keys = []
+    for saved in dumps:
+        own = saved.schema.name
+        keys += [
+            ((own, table), (schema or own, parent)) for table, schema, parent in saved.row_sizes.foreign_keys
+        ]
+    referenced = defaultdict(list)
+    for schema, table in referenced_tables(keys):
+        referenced[schema].append(table)
+    return referenced
+
+
+def _schema_entry(server: Server, saved: SavedSchema, referenced: list[str]) -> SchemaEntry:
     """Return a dumped schema's entry in the manifest. It has no counts if objects changed meanwhile."""
     schema = saved.schema
+    not_user_tables = {MARKER_TABLE, *schema.sequences}
+    rows = [(name, size) for name, size in saved.row_sizes.rows().items() if name not in not_user_tables]
     entry: SchemaEntry = {
         "charset": schema.charset,
         "collation": schema.collation,
         "bytes": schema.size,
         "sizes": dict(nlargest(SIZED, schema.sizes.items(), key=itemgetter(1))),
+        "rows": manifest_rows(rows),
+        "referenced": referenced,
         "comment": schema.comment,
         "encrypted": schema.encrypted,
         "tables": {name: engine for name, engine in schema.tables.items() if name != MARKER_TABLE},

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward import Unproven
 from hasteward_sql.mysql.collect.catalog import Schema
+from hasteward_sql.mysql.facts.row_sizes import RowSizes
 from hasteward_sql.mysql.facts.scanner import (
     CreatedTable,
     Unit,
@@ -115,6 +116,7 @@ class DumpedTables:
     """The tables that the dump of one schema contains. The fields mean the same as in `Schema`."""
 
     spans: SpanRecorder = field(default_factory=SpanRecorder)
+    row_sizes: RowSizes = field(default_factory=RowSizes)
     tables: dict[str, str] = field(default_factory=dict)
     sequences: list[str] = field(default_factory=list)
     versioned: list[str] = field(default_factory=list)
@@ -129,6 +131,7 @@ class DumpedTables:
         An INSERT that names a column which the CREATE TABLE lacks marks the table as `torn`.
         """
         self.spans.take(unit)
+        self.row_sizes.take(unit)
         if table := created_table(unit):
             self._add_table(table, unit.data)
         elif unit.kind is UnitKind.INSERT and self._clauses:
@@ -142,6 +145,7 @@ class DumpedTables:
         """Record a table's storage engine and columns, and whether it is a sequence or system-versioned."""
         definition = clauses(create)
         self._clauses = definition.body
+        self.row_sizes.begin_table(table.name, definition.body)
         engine = _ENGINE.search(definition.options or create)
         self.tables[table.name] = engine[1].decode() if engine else ""
         if table.kind == "SEQUENCE":

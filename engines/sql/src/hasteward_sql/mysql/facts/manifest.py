@@ -27,6 +27,9 @@ class SchemaEntry(SpansEntry):
     counts: dict[str, int] | None
     #: bytes on disk of the largest tables
     sizes: NotRequired[dict[str, int]]
+    #: the size of each table's rows in the dump, and the tables that others refer to; see `DumpProof`
+    rows: NotRequired[dict[str, str]]
+    referenced: NotRequired[list[str]]
     comment: NotRequired[str]
     encrypted: NotRequired[bool | None]
     #: whether all tables are known to lie in the data directory

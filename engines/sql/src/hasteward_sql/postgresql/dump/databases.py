@@ -58,6 +58,7 @@ from hasteward_sql.postgresql.facts.obstacles import obstacles
 from hasteward_sql.postgresql.facts.ownership import Ownership, parse_owners, parse_ownership, rights_sql
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.release import Release
+from hasteward_sql.postgresql.facts.row_sizes import RowSizes
 from hasteward_sql.postgresql.facts.spans import SpanRecorder
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
@@ -90,14 +91,26 @@ class Source:
 
 
 @dataclass(frozen=True, slots=True)
+class _Content:
+    """What was measured while a database's dump passed.
+
+    `spans` tell a parallel restore where to cut the dump. `tables` are the keys of the manifest's entry that
+    describe the tables; there are none if the dump was not understood.
+    """
+
+    spans: list[str]
+    tables: dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
 class _DumpedDatabase:
-    """The spans of a dumped database's content, and the results of the queries about its catalog.
+    """The measurements of a dumped database's content, and the results of the queries about its catalog.
 
     If the catalog could not be read in the dump's snapshot, it was read twice: `before` the dump, and into
     `catalog` after it.
     """
 
-    spans: list[str]
+    content: _Content
     catalog: Row
     before: Row | None = None
 
@@ -289,14 +302,14 @@ class DatabaseWriter:
         for row in (rows[0], *takewhile(may_wait, rows)):
             if row["datname"] not in self._running:
                 self._start_dump(row, list(self._statements.values()))
-        spans, appendix = self._receive(str(rows[0]["datname"]))
+        content, appendix = self._receive(str(rows[0]["datname"]))
         catalog = dict(
             zip(self._statements, parse_catalog_results(self._source.login, appendix), strict=True)
         )
         # An object without a name was dropped since the snapshot. An error with `CHANGED` causes a retry.
         if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
             raise RunFailed(f"{CHANGED} {some(nameless)}")
-        return _DumpedDatabase(spans, catalog)
+        return _DumpedDatabase(content, catalog)
 
     def _dump_in_one_session(self, row: Row) -> _DumpedDatabase:
         """Dump a database with one session at a time, reading its catalog before and after pg_dump.
@@ -317,14 +330,14 @@ class DatabaseWriter:
 
         before = read_catalog()
         self._start_dump(row, statements=())
-        spans, _ = self._receive(name)
+        content, _ = self._receive(name)
         after = read_catalog()
         # Each entry is "STATE table NAME", and STATE changes when the table is rewritten or truncated.
         changed = sorted(set(before["tables"]) - set(after["tables"]))
         if changed and not self._keeps_changing(name):
             changed_tables = [printable(entry.partition(" ")[2]) for entry in changed]
             raise RunFailed(f"{CHANGED} {some(changed_tables)}")
-        return _DumpedDatabase(spans, catalog=after, before=before)
+        return _DumpedDatabase(content, catalog=after, before=before)
 
     def _start_dump(self, row: Row, statements: Sequence[str]) -> None:
         """Start pg_dump for a database without reading its output. `statements` run in its snapshot."""
@@ -347,14 +360,14 @@ class DatabaseWriter:
         stack = ExitStack()
         self._running[name] = stack, stack.enter_context(download)
 
-    def _receive(self, name: str) -> tuple[list[str], bytes]:
+    def _receive(self, name: str) -> tuple[_Content, bytes]:
         """Store the output of the pg_dump that was started for the database `name`.
 
-        Return its spans, which tell a parallel restore where to cut the dump, and the results of the catalog
-        queries, which follow the dump in the same stream.
+        Return its measurements, and the results of the catalog queries, which follow it in the same stream.
         """
         stack, started = self._running.pop(name)
-        recorder = SpanRecorder()
+        row_sizes = RowSizes()
+        recorder = SpanRecorder(row_sizes.take)
         appendix = bytearray()
         with stack:
             self._writer.receive(
@@ -367,7 +380,8 @@ class DatabaseWriter:
                 watch=recorder.write,
                 appendix=appendix.extend,
             )
-        return list(map(str, recorder.spans())), bytes(appendix)
+        tables = row_sizes.entry() if recorder.has_understood else {}
+        return _Content(list(map(str, recorder.spans())), tables), bytes(appendix)
 
     def _end_running(self) -> None:
         """Stop all dumps that were started but not received, even if stopping one of them fails."""
@@ -411,7 +425,7 @@ class DatabaseWriter:
             text = f"objects of database {name} were created or dropped during its dump"
             self._warn("dump.counts", f"{text}; their counts are not recorded")
             counts = None
-        entry = database_entry(row) | content_entry(counts, ownership)
+        entry = database_entry(row) | content_entry(counts, ownership) | dumped.content.tables
         entry["one_moment"] = dumped.before is None
         entry["sizes"] = printable(dumped.catalog["sizes"])
         entry["roles"] = printable(sorted(roles))
@@ -420,9 +434,10 @@ class DatabaseWriter:
             # does not see the CHECK constraints that the load had postponed.
             entry |= {"incomplete": True, "counts": None}
         # Spans only speed up a restore, so they are left out when the manifest has no more room for them.
-        size = len(ascii(dumped.spans))
-        if dumped.spans and size <= self._span_bytes_left:
-            entry["spans"] = dumped.spans
+        spans = dumped.content.spans
+        size = len(ascii(spans))
+        if spans and size <= self._span_bytes_left:
+            entry["spans"] = spans
             self._span_bytes_left -= size
         if emptied := self._without_rows.get(name):
             entry["emptied"] = printable(emptied.tables)

@@ -8,7 +8,7 @@ loaded in any order; nothing moves past a span of another kind. Whatever is not 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -134,9 +134,13 @@ def stages(spans: Sequence[Span]) -> Iterator[tuple[SpanKind, list[Span]]]:
 
 
 class SpanRecorder:
-    """Divides the output of pg_dump into spans while it is streamed."""
+    """Divides the output of pg_dump into spans while it is streamed.
 
-    def __init__(self) -> None:
+    `watch` gets each piece of the dump too, so that the dump is split only once.
+    """
+
+    def __init__(self, watch: Callable[[Part, bytes], None] = lambda _part, _text: None) -> None:
+        self._watch = watch
         self._splitter = Splitter()
         self._spans: list[Span] = []
         self._has_given_up = False
@@ -159,6 +163,7 @@ class SpanRecorder:
         if self._has_given_up:
             return
         for part, text in self._splitter.feed(data):
+            self._watch(part, text)
             if part is Part.ROWS:
                 self._measure_rows(text)
                 continue
@@ -169,12 +174,17 @@ class SpanRecorder:
                 self._add_statement(text)
         self._has_given_up |= self._splitter.pending > _LONGEST
 
+    @property
+    def has_understood(self) -> bool:
+        """Whether the finished dump was followed to its end."""
+        return not (self._has_given_up or self._splitter.pending or self._copy)
+
     def spans(self) -> list[Span]:
         """Return the spans of the finished dump.
 
         The list is empty if the dump was not understood, or is too small to gain from a parallel load.
         """
-        if self._has_given_up or self._splitter.pending or self._copy:
+        if not self.has_understood:
             return []
         self._add_validation_point()
         spans = [*self._spans, Span(SpanKind.END, self._comment_bytes)]

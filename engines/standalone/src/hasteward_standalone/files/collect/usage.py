@@ -12,10 +12,10 @@ from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.shell import PREFIX, printable_name
 from hasteward_standalone.files.collect.tar import Tar
 
-#: Prints lines such as ``81a4 1024 ./uploads/a.pdf``: the mode in hexadecimal, the size, and the name.
+#: Prints lines such as ``81a4 1024 1767225600 ./a.pdf``: the mode in hexadecimal, size, mtime and name.
 #: In a minimal image without find or stat, it prints only an empty line.
 _LIST = f"""cd -- "$1" || exit
-find . -name '{PREFIX}*' -prune -o -exec stat -c '%f %s %n' {{}} + 2>/dev/null
+find . -name '{PREFIX}*' -prune -o -exec stat -c '%f %s %Y %n' {{}} + 2>/dev/null
 echo"""
 #: GNU tar writes an extended header of two blocks before the ordinary one
 _GNU_HEADER = 3 * tarfile.BLOCKSIZE
@@ -30,12 +30,16 @@ class Usage:
     def __init__(self, folder: str, volumes: Iterable[str]) -> None:
         self._folder = folder
         self._top: Counter[str] = Counter()
+        #: the size and modification time of the largest file in each top-level entry
+        self._largest: dict[str, tuple[int, int]] = {}
         self._volumes = {f"{volume.removeprefix(f'{folder}/')}/": 0 for volume in volumes}
         self.links: list[str] = []
 
-    def add(self, path: str, size: int) -> None:
+    def add(self, path: str, size: int, modified: int) -> None:
         """Add a file's size to its top-level entry and its volumes. `path` is relative to the directory."""
-        self._top[path.partition("/")[0]] += size
+        top = path.partition("/")[0]
+        self._top[top] += size
+        self._largest[top] = max(self._largest.get(top, (0, 0)), (size, modified))
         for volume in self._volumes:
             if path.startswith(volume):
                 self._volumes[volume] += size
@@ -49,6 +53,14 @@ class Usage:
     def entries(self) -> dict[str, int]:
         """The bytes in each top-level file and folder, by full path."""
         return {f"{self._folder}/{printable_name(name)}": size for name, size in self._top.items()}
+
+    @property
+    def samples(self) -> dict[str, str]:
+        """The size and time of the largest file in each of the `entries`, which a restore brings back."""
+        return {
+            f"{self._folder}/{printable_name(name)}": f"{size}@{modified}"
+            for name, (size, modified) in self._largest.items()
+        }
 
     def in_volume(self, volume: str) -> int:
         """Return the bytes in a volume inside the directory, given its full path."""
@@ -68,19 +80,20 @@ def measure_stream(
     rest = b""
 
     def count(line: str) -> None:
-        """Add a line such as ``81a4 1024 ./a.pdf`` (hexadecimal mode, size, name) to the usage."""
+        """Add a line of `_LIST` to the usage."""
         figures, _, path = line.partition(" ./")
-        mode_text, _, size_text = figures.partition(" ")
         try:
+            mode_text, size_text, modified_text = figures.split(" ")
             mode = int(mode_text, 16) & 0xFFFF
             size = int(size_text)
+            modified = int(modified_text)
         except ValueError:
             return  # the directory itself, or the rest of a name with a line break
         if not path or exclude.matches(path):
             return
         padding = -size % tarfile.BLOCKSIZE
         content = size + padding if stat.S_ISREG(mode) else 0
-        usage.add(path, header + content)
+        usage.add(path, header + content, modified)
         if stat.S_ISLNK(mode):
             usage.links.append(path)
 

@@ -87,6 +87,7 @@ class Comparison:
         volumes: dict[str, list[str]] = {}
         states: dict[str, VolumeState] = {}
         links: list[str] = []
+        samples: dict[str, str] = {}
         for name, directory in self._directories.items():
             usage = directory.usage
             own = check_volumes(
@@ -96,8 +97,9 @@ class Comparison:
             states |= own
             if usage:
                 links += [f"{name}/{link}" for link in usage.links]
+                samples |= usage.samples
         exclusions = {name: directory.exclude for name, directory in self._directories.items()}
-        catalog = {**proof.catalog, VOLUMES: volumes, VOLUME_STATES: states}
+        catalog = {**proof.catalog, VOLUMES: volumes, VOLUME_STATES: states, "samples": samples}
         sizes = self._file_sizes(proof)
         catalog[LINKS] = check_links(
             self._context, self._where, links, exclusions, self._previous(), present=sizes

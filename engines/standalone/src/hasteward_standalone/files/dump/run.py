@@ -488,7 +488,7 @@ class _BackupPass:
         outline = self._outlines_after[folder.name]
         changed = []
         for path, status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
-            usage.add(path, status.st_size)
+            usage.add(path, status.st_size, int(status.st_mtime))
             if status.st_ctime_ns >= begun:
                 changed.append(f"{folder.name}/{path}")
         usage.links = outline.links

@@ -1,0 +1,92 @@
+"""Measures the rows of each table while a dump passes, so that the next backup notices lost tables. Pure.
+
+Besides its size, a table gets a sample: the smallest checksums among its first rows. Two samples overlap if
+they are of mostly the same rows. That shows whether a table was renamed, and whether lost rows were restored
+or replaced by new rows.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from graphlib import CycleError, TopologicalSorter
+from heapq import nsmallest
+from typing import TypeVar
+
+_Table = TypeVar("_Table", str, tuple[str, str])
+
+#: the sample is taken from this many bytes at the start of a table
+_SAMPLED_BYTES = 64 * 1024
+_SAMPLE_SIZE = 4
+
+
+@dataclass(frozen=True, slots=True)
+class TableRows:
+    """The bytes of a table's rows in the dump, and the checksums of some rows."""
+
+    size: int = 0
+    sample: tuple[int, ...] = ()
+
+    def __add__(self, other: TableRows) -> TableRows:
+        return TableRows(self.size + other.size, _smallest((*self.sample, *other.sample)))
+
+    def extended(self, rows: Iterable[bytes]) -> TableRows:
+        """Return the measurement with these whole `rows` added."""
+        size = self.size
+        checksums = list(self.sample)
+        for row in rows:
+            if size < _SAMPLED_BYTES:
+                checksums.append(zlib.crc32(row))
+            size += len(row)
+        return TableRows(size, _smallest(checksums))
+
+    def __str__(self) -> str:
+        """Return the form for the manifest; see `DumpProof`."""
+        return " ".join([str(self.size), *(f"{checksum:x}" for checksum in self.sample)])
+
+
+class RowMeter:
+    """Measures the rows of one table. `split` cuts the start of their text into single rows."""
+
+    def __init__(self, split: Callable[[bytes], Iterable[bytes]]) -> None:
+        self._split = split
+        self._size = 0
+        self._start = b""
+
+    def add(self, rows: bytes) -> None:
+        """Count the next piece of the rows. It may end anywhere."""
+        if self._size < _SAMPLED_BYTES:
+            self._start += rows[: _SAMPLED_BYTES - self._size]
+        self._size += len(rows)
+
+    def result(self, *, trailer: bytes = b"") -> TableRows:
+        """Return the measurement, without the `trailer` that has followed the last row."""
+        size = self._size - len(trailer)
+        rows = filter(None, self._split(self._start[:size]))
+        return TableRows(size, _smallest(map(zlib.crc32, rows)))
+
+
+def manifest_rows(tables: Iterable[tuple[str, TableRows]]) -> dict[str, str]:
+    """Return the ``rows`` of a database's entry in the manifest."""
+    return {name: str(rows) for name, rows in tables}
+
+
+def referenced_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Table]:
+    """Return the tables that other tables refer to, in the order in which they can be restored.
+
+    Each of the `foreign_keys` is a table and its parent. Parents come first, unless the keys form a circle.
+    """
+    keys = sorted((table, parent) for table, parent in foreign_keys if table != parent)
+    parents = {parent for _, parent in keys}
+    sorter: TopologicalSorter[_Table] = TopologicalSorter()
+    for table, parent in keys:
+        sorter.add(table, parent)
+    try:
+        return [table for table in sorter.static_order() if table in parents]
+    except CycleError:
+        return sorted(parents)
+
+
+def _smallest(checksums: Iterable[int]) -> tuple[int, ...]:
+    return tuple(nsmallest(_SAMPLE_SIZE, set(checksums)))
