@@ -31,6 +31,10 @@ MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-
 #: The tests of these modules, below tests. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
 TESTS = {
     "hasteward.domain.backups.history": ["core/domain", "plugins/commands/fleet/test_rules.py"],
+    "hasteward.domain.backups.loss*": ["core/pipelines/backup"],
+    "hasteward.domain.backups.successors": ["core/pipelines/backup"],
+    "hasteward.domain.snapshots.lost_data": ["core/pipelines/backup"],
+    "hasteward.domain.snapshots.pins": ["core/domain", "core/pipelines/backup/test_recurring_losses.py"],
     "hasteward.domain.*": ["core/domain"],
     "hasteward.streams.proof": [
         "core/streams/test_proof.py",

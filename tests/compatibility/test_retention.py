@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility.loss_histories import NIGHTS, SEEDS, play
 from tests.compatibility.prune_histories import kept
 
 
@@ -16,3 +17,31 @@ def test_a_prune_keeps_all_that_a_release_keeps(release: str) -> None:
     assert len(released) == 500
     for seed, backups in enumerate(released):
         assert set(backups) <= set(kept(seed)), seed
+
+
+def has_recurred(sizes: list[int], night: int) -> bool:
+    """Whether a part that was lost after `night` grew back to half of its size, and has halved again."""
+    later = sizes[night + 1 :]
+    regrown = next((index for index, size in enumerate(later) if 2 * size >= sizes[night]), len(later))
+    return any(2 * later[index] < max(later[regrown:index]) for index in range(regrown + 1, len(later)))
+
+
+def test_after_losses_a_prune_keeps_all_that_the_release_keeps_unless_they_recur() -> None:
+    released = json.loads((Path(__file__).parent / "a798272d/kept_after_losses.json").read_text())
+    assert len(released) == SEEDS
+    displaced = 0
+    for seed, backups in enumerate(released):
+        today = play(seed)
+        for night in set(backups) - set(today.kept):
+            displaced += 1
+            by_part = [
+                [today.sizes[index].get(name, 0) for index in range(NIGHTS)] for name in today.sizes[night]
+            ]
+            lost = [sizes for sizes in by_part if 2 * sizes[night + 1] < sizes[night]]
+            unrecurred = sum(
+                sizes[night] - sizes[night + 1] for sizes in lost if not has_recurred(sizes, night)
+            )
+            assert (any(has_recurred(sizes, night) for sizes in lost), unrecurred <= 4096) == (True, True), (
+                seed
+            )
+    assert displaced

@@ -50,6 +50,8 @@ FIRST_RELEASED = RECORDS["a798272d"] | RECORDS["985aa077"] | RELEASED
 #: Each is here with the reason why the commands of that release work nevertheless.
 ADDED = {
     "BackupGap.last_without_paths": "only in results",
+    "BackupGap.losses": "only in results",
+    "BackupGap.more_losses": "only in results",
     "BackupRequest.accepted": "sent as a ContinuedBackup",
     "BackupRequest.baseline": "sent as a ContinuedBackup",
     "BackupRequest.configuration": "sent as a ContinuedBackup",

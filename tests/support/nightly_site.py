@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from dataclasses import replace
 from typing import Any
@@ -10,6 +11,7 @@ from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import DependencyError, SourceLost
+from hasteward.domain.snapshots.gaps import gaps_tag, stored_gaps
 from hasteward.domain.snapshots.listing import SnapshotEntry, entries
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.gaps import record_acceptance
@@ -19,6 +21,7 @@ from hasteward.testing.toy.engine import ToyEngine
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
 from hasteward_commands.prune.rules import decide
 
+ROW_BYTES = 50
 LIVE = Gap("toy.live", "a file was read while it was written", "app.db")
 
 
@@ -34,8 +37,13 @@ class Server(ToyEngine):
     """A toy engine that dumps `databases`, each with a table ``t``, or `files`. Both map names to sizes."""
 
     databases: dict[str, int]
+    #: the tables of some databases, each with the ids of its rows; they add to the size of the database
+    tables: dict[str, dict[str, range]]
+    referenced: tuple[str, ...] = ()
     files: dict[str, int] | None = None
-    #: 0.2.0 did not record the sizes of files
+    #: when some of the files were written
+    written: dict[str, int]
+    #: 0.2.0 did not record the sizes of files, and 0.2.1 not those of tables
     measures = True
     #: whether the member leaves during the next dump
     leaves = False
@@ -49,8 +57,13 @@ class Server(ToyEngine):
         gaps: Any = self.events
         for gap in gaps:
             context.reporter.emit(gap)
+        # The fake repository derives an id from the content, which must therefore differ between nights.
+        filler = bytes([context.clock.now().toordinal() % 256])
         if self.files is not None:
-            proof = _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files)
+            proof = _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files, filler)
+            proof.catalog["samples"] = {
+                name: f"{self.files.get(name)}@{time}" for name, time in self.written.items()
+            }
             return proof if self.measures else replace(proof, file_sizes={})
         selected = {name for name in self.databases if options.selection.holds(name)}
         missing = {gap.subject for gap in gaps}
@@ -58,19 +71,31 @@ class Server(ToyEngine):
         options.announce(names)
         writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
         for name in names:
-            writer.text("database", name, b"x" * self.databases[name])
+            writer.text("database", name, filler * (self.databases[name] + self._rows_bytes(name)))
         options.announce(["too late"])
         self.expected = options.expected
-        databases = {name: {"tables": ["t"]} for name in names}
+        databases = {name: {"tables": ["t"], **self._measurements(name)} for name in names}
         return DumpProof("box-1", "1", writer.sections, {"databases": databases})
 
+    def _rows_bytes(self, database: str) -> int:
+        return ROW_BYTES * sum(map(len, self.tables.get(database, {}).values()))
 
-def _dump_files(writer: SectionWriter, files: dict[str, int]) -> DumpProof:
+    def _measurements(self, database: str) -> dict[str, Any]:
+        if database not in self.tables or not self.measures:
+            return {}
+        rows = {
+            name: " ".join(map(str, [ROW_BYTES * len(ids), *ids[:3]]))
+            for name, ids in self.tables[database].items()
+        }
+        return {"rows": rows, "referenced": list(self.referenced)}
+
+
+def _dump_files(writer: SectionWriter, files: dict[str, int], filler: bytes) -> DumpProof:
     folders: Counter[str] = Counter()
     for name, size in files.items():
         folders[name.rpartition("/")[0]] += size
     for folder, size in folders.items():
-        writer.text("files", folder, b"x" * size)
+        writer.text("files", folder, filler * size)
     return DumpProof(
         "box-1", "1", writer.sections, {"folders": dict(folders)}, file_sizes={**folders, **files}
     )
@@ -82,6 +107,8 @@ class Site:
     def __init__(self) -> None:
         self.server = Server()
         self.databases = self.server.databases = {"main": 100_000, "logs": 20_000, "api": 100}
+        self.server.tables = {}
+        self.server.written = {}
         self.world = ToyWorld(engine=self.server)
         self.store = self.world.repository
 
@@ -127,6 +154,16 @@ class Site:
         self.store.listed = [
             replace(snapshot, tags=replace(snapshot.tags, **tags)) for snapshot in self.store.listed
         ]
+
+    def forget_history(self) -> None:
+        """Make the backups look like those of 0.2.1, which carried no history and named no losses."""
+        for index, snapshot in enumerate(self.store.listed):
+            if snapshot.tags.type == "manifest":
+                document = json.loads(self.store.files[snapshot.id])
+                document.pop("history", None)
+                self.store.files[snapshot.id] = json.dumps(document).encode()
+                gaps = gaps_tag([replace(gap, losses=()) for gap in stored_gaps(snapshot)])
+                self.store.listed[index] = replace(snapshot, tags=replace(snapshot.tags, gaps=gaps))
 
     def fail(self, call: str) -> None:
         """Make every repository call of this name fail."""

@@ -534,6 +534,7 @@ MOVED = {
     "pipelines.approval": "pipelines.common.approval",
     "pipelines.backup": "pipelines.backup.run",
     "pipelines.catalog": "pipelines.snapshots.catalog",
+    "pipelines.backup.size_check": "pipelines.backup.loss_check",
     "pipelines.collapse": "pipelines.backup.size_check",
     "pipelines.damage": "pipelines.verify.damage",
     "pipelines.dropped": "pipelines.snapshots.dropped_data",
@@ -798,7 +799,11 @@ MOVED_NAMES = {
     "domain.backups.contents": {"holds": "backup_contains", "probes": "backups_to_probe"},
     "domain.backups.retention_policy": {"before": "subtract_duration", "widened": "widen_policy"},
     "domain.backups.size_check": {"COMPARED": "COMPARED_BACKUPS", "NOISE": "NOISE_BYTES"},
-    "domain.backups.sizes": {"described": "describe_losses", "varies": "is_fluctuating"},
+    "domain.backups.sizes": {
+        "SizeLoss": "domain.backups.losses.Loss",
+        "describe_losses": "domain.snapshots.lost_data.describe_losses",
+        "described": "describe_losses",
+    },
     "domain.check": {"Verdict": "CheckStatus"},
     "domain.moment": {"shown": "format_moment"},
     "domain.quota": {"amount": "parse_quantity", "shortages": "parse_shortages", "usage": "pod_usage"},
@@ -831,6 +836,7 @@ MOVED_NAMES = {
     },
     "pipelines.backup.escrow": {"Escrowed": "EscrowSnapshot", "steps": "plan_steps"},
     "pipelines.backup.gaps": {"Comparison": "BackupComparison", "accept": "record_acceptance"},
+    "pipelines.backup.loss_check": {"SizeCheck": "LossCheck"},
     "pipelines.backup.previous_backups": {"TRIED": "MAX_MANIFEST_ATTEMPTS"},
     "pipelines.backup.run": {
         "SnapshotSink": "pipelines.backup.sink.SnapshotSink",

@@ -1,4 +1,4 @@
-"""Which restores an alert offers for the difference between two listings."""
+"""Which restores an alert offers for the tables that a gap names, and for lost files."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward_console.model.losses import losses_between, remedies_within
+from hasteward_console.model.losses import lost_files, named_loss, remedies_within
 
 LARGE = 100_000
 
@@ -24,35 +24,32 @@ def entry(kind: str, *place: str, size: int | None = None) -> dict[str, Any]:
 
 
 def offered(part: Any, before: list[Any], after: list[Any]) -> list[str]:
-    remedies = remedies_within(part, losses_between(before, after), len(before))
+    return described(remedies_within(part, lost_files(before, after), len(before)))
+
+
+def described(remedies: list[Any]) -> list[str]:
     return [" ".join([remedy.effect, *(item["name"] for item in remedy.entries)]) for remedy in remedies]
 
 
 @pytest.mark.parametrize(
-    ("names", "remaining", "expected"),
+    ("table_count", "left", "expected"),
     [
-        ("abc", {"a": 10, "c": LARGE}, ["copy shop", "add b", "copy a"]),
-        ("ab", {"a": 10, "b": LARGE - 5000}, ["copy a"]),
-        ("ab", {}, ["replace shop"]),
-        ("abcdefg", {"a": LARGE}, ["copy shop"]),
-        ("a", {"a": None}, ["copy shop"]),
+        (3, {"a": 10, "b": None}, ["copy shop", "add b", "copy a"]),
+        (2, {"a": 10}, ["copy a"]),
+        (3, {"a": 0, "b": 0}, ["copy shop", "copy a", "copy b"]),
+        (2, {"a": None, "b": None}, ["replace shop"]),
+        (7, dict.fromkeys("abcdef"), ["copy shop"]),
     ],
 )
 def test_a_table_that_still_exists_is_never_replaced(
-    names: str, remaining: dict[str, int | None], expected: list[str]
+    table_count: int, left: dict[str, int | None], expected: list[str]
 ) -> None:
-    before = [entry("table", "shop", name, size=LARGE) for name in names]
-    after = [entry("table", "shop", name, size=size) for name, size in remaining.items()]
+    losses = [
+        named_loss(entry("table", "shop", name), {"before": LARGE, "after": size})
+        for name, size in left.items()
+    ]
 
-    assert offered(entry("database", "shop"), before, after) == expected
-
-
-def test_a_tiny_table_that_was_emptied_is_covered_by_the_first_restore() -> None:
-    sizes = {"orders": (LARGE, 260), "cust": (260, 220), "intact": (260, 260)}
-    before = [entry("table", "shop", name, size=size) for name, (size, _) in sizes.items()]
-    after = [entry("table", "shop", name, size=size) for name, (_, size) in sizes.items()]
-
-    assert offered(entry("database", "shop"), before, after) == ["copy shop", "copy orders", "copy cust"]
+    assert described(remedies_within(entry("database", "shop"), losses, table_count)) == expected
 
 
 def test_missing_files_are_restored_together_and_apart_from_a_truncated_file() -> None:

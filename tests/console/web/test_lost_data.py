@@ -52,7 +52,7 @@ def test_the_first_button_restores_only_the_lost_files(machine: Machine) -> None
         alert = console.page(PAGE).partition("Backup has shrunk")[2]
         buttons = re.findall(r"<button[^>]*>([^<]*)", alert)
         assert buttons[:2] == ["Restore 3 missing files and directories", "Accept this gap"]
-        assert "/page</b>" in alert.partition("after this alert began")[2]
+        assert "/page</b>" not in alert
         inputs = re.findall(r'name="(\w+)" value="([^"]*)"', alert.partition("</form>")[0])
         form = {name: html.unescape(value) for name, value in inputs}
 

@@ -1,4 +1,4 @@
-"""Find lost data by comparing the ``ls`` entries of two backups, and choose how to restore it. No I/O."""
+"""Choose how to restore the data that a gap names, and narrow a lost folder down to its files. No I/O."""
 
 from __future__ import annotations
 
@@ -9,10 +9,8 @@ from typing import Any, Literal
 
 import hasteward as hw
 
-#: A file or database that has lost no more than this many bytes has not shrunk.
+#: A file that has lost no more than this many bytes has not shrunk.
 _NOISE_BYTES = 4096
-#: Up to this many bytes of a table's dump are comments and statements, which an empty table has too.
-_EMPTY_TABLE_BYTES = 1024
 #: Each missing file becomes an argument of the restore.
 _MAX_FILES = 500
 #: Each table needs a restore of its own.
@@ -42,6 +40,8 @@ class Remedy:
 
     entries: tuple[hw.Json, ...]
     effect: Literal["add", "copy", "replace"]
+    #: the id of the backup that has the entries, if that is not the gap's last good backup
+    snapshot: str = ""
 
     @property
     def copyable(self) -> tuple[hw.Json, ...]:
@@ -78,8 +78,8 @@ def describe(entry: hw.Json) -> str:
     return f"{entry['kind']} {' in '.join(reversed(entry['place']))}"
 
 
-def losses_between(before: Iterable[hw.Json], after: Iterable[hw.Json]) -> list[Loss]:
-    """Return the entries that are missing or have halved. A missing directory stands for its contents."""
+def lost_files(before: Iterable[hw.Json], after: Iterable[hw.Json]) -> list[Loss]:
+    """Return the files that are missing or have halved. A missing directory stands for its contents."""
     remaining = {tuple(entry["place"]): entry for entry in after}
     losses = []
     for entry in before:
@@ -97,9 +97,13 @@ def _has_shrunk(before: hw.Json, after: hw.Json) -> bool:
     if before["size"] is None or after["size"] is None:
         return False
     lost_bytes: int = before["size"] - after["size"]
-    if before["kind"] in {"table", "collection"}:
-        return bool(lost_bytes > max(after["size"] - _EMPTY_TABLE_BYTES, 0))
     return bool(lost_bytes > max(after["size"], _NOISE_BYTES))
+
+
+def named_loss(entry: hw.Json, named: hw.Json) -> Loss:
+    """Return the loss that a gap has `named`, for its `entry` in the listing of the backup that has it."""
+    state: Literal["missing", "shrunk"] = "missing" if named["after"] is None else "shrunk"
+    return Loss({**entry, "size": named["before"]}, state, named["after"])
 
 
 def whole_remedy(entry: hw.Json) -> Remedy:

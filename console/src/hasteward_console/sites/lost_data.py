@@ -1,17 +1,19 @@
 """What an alert about lost data shows: the lost databases, tables and files, and their restores.
 
-A gap records only a text, with few names or none. So the names come from the listings of the backups.
+The gap names what is lost. The listings of the backups say how that can be restored, and which files a lost
+folder lacks.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 import hasteward as hw
-from hasteward_console.model.losses import Loss, Remedy, losses_between, remedies_within, whole_remedy
+from hasteward_console.model.losses import Loss, Remedy, lost_files, named_loss, remedies_within, whole_remedy
 from hasteward_console.model.orders import Order
 from hasteward_console.model.overview import Backup, Cluster, Reason
 from hasteward_console.model.problem import Denied, Problem, refused
@@ -30,13 +32,12 @@ _RETRY_SECONDS = 60
 class LossReport:
     """The `losses` since the last `good` backup, which is None if that backup is gone or unknown.
 
-    `later_losses` happened after the alert began. They have no remedy, because `good` is not their newest
-    backup. `problem` says why the backups could not be compared.
+    `more` counts the losses that the gap does not name. `problem` says why the backups could not be compared.
     """
 
     good: Backup | None
     losses: list[Loss] = field(default_factory=list)
-    later_losses: list[Loss] = field(default_factory=list)
+    more: int = 0
     remedies: list[Remedy] = field(default_factory=list)
     problem: Problem | None = None
     pending: bool = False
@@ -80,9 +81,8 @@ class LostData:
         key = (gap["id"], good.id, newest.id)
         task = self._comparisons.pop(key, None)
         if task is None or (task.done() and _is_due_for_retry(task.result())):
-            first = next(backup for backup in reversed(backups) if _follows(backup, good))
             contents = Contents(self._site, cluster, good.repository)
-            task = asyncio.create_task(_Comparison(contents, good, first, newest).run(gap))
+            task = asyncio.create_task(_Comparison(contents, good, newest).run(gap))
         self._comparisons[key] = task
         if len(self._comparisons) > _CACHE_SIZE:
             del self._comparisons[next(iter(self._comparisons))]
@@ -98,10 +98,11 @@ class LostData:
                 await asyncio.sleep(0.2)
             if report is None or report.good is None:
                 continue
-            contents = Contents(self._site, cluster, report.good.repository, report.good.id, entry)
             for remedy in report.remedies:
                 if entry_name(remedy.entries[0]["place"]) == entry:
-                    values = contents.limited_to(cluster, remedy.settings(report.good.id))
+                    snapshot = remedy.snapshot or report.good.id
+                    contents = Contents(self._site, cluster, report.good.repository, snapshot, entry)
+                    values = contents.limited_to(cluster, remedy.settings(snapshot))
                     names = tuple("/".join(picked["place"]) for picked in remedy.entries)
                     return Order("restore", cluster, contents.repository, values, names, remedy.copyable)
         raise refused("console.stale", "this alert has changed", "reload the cluster's page")
@@ -120,28 +121,23 @@ def _is_due_for_retry(report: LossReport) -> bool:
     return report.problem is not None and time.monotonic() - report.created > _RETRY_SECONDS
 
 
-def _follows(backup: Backup, good: Backup) -> bool:
-    """Return whether `backup` has a gap that began right after the backup `good`."""
-    return any(gap["lastWithout"] == good.id for gap in backup.gaps)
-
-
 class _Comparison:
-    """Compares the last `good` backup with the `first` and the `newest` backup that have a gap."""
+    """Looks up what a gap of the `newest` backup names in the earlier backups, the last `good` one first."""
 
-    def __init__(self, contents: Contents, good: Backup, first: Backup, newest: Backup) -> None:
+    def __init__(self, contents: Contents, good: Backup, newest: Backup) -> None:
         self._contents = contents
         self._good = good
-        self._first = first
         self._newest = newest
         self._report = LossReport(good)
 
     async def run(self, gap: hw.Json) -> LossReport:
         """Return the report, with the restores that replace nothing first."""
         try:
-            if gap["code"] == _SHRUNK:
-                await self._compare_parts(gap["subject"])
+            if gap.get("losses"):
+                await self._add_named(gap["losses"], gap["moreLosses"])
             elif entry := await self._find(gap["subject"]):
-                self._report.losses.append(Loss(entry, "unsaved"))
+                if gap["code"] != _SHRUNK:
+                    self._report.losses.append(Loss(entry, "unsaved"))
                 self._report.remedies.append(whole_remedy(entry))
         except Denied as denied:
             return LossReport(self._good, problem=denied.problem)
@@ -150,62 +146,72 @@ class _Comparison:
         return replace(self._report, remedies=remedies)
 
     async def _find(self, subject: str) -> hw.Json | None:
-        """Return the good backup's entry for a gap's subject: a path, a database or DATABASE.TABLE."""
-        if subject.startswith("/"):
-            return dict((await self._list(self._good, [subject]))["entry"])
-        entries: list[hw.Json] = (await self._list(self._good))["entries"]
+        """Return the good backup's entry for a gap's subject: "", a path, a database or DATABASE.TABLE."""
+        good = self._good.id
+        if not subject or subject.startswith("/"):
+            return dict((await self._list(good, [subject] if subject else ()))["entry"])
+        entries: list[hw.Json] = (await self._list(good))["entries"]
         for database in list(entries):
             if subject.startswith(f"{database['name']}."):
-                entries += (await self._list(self._good, database["place"]))["entries"]
+                entries += (await self._list(good, database["place"]))["entries"]
         return next((entry for entry in entries if ".".join(entry["place"]) == subject), None)
 
-    async def _compare_parts(self, subject: str) -> None:
-        """Report the losses in the database or directory `subject`, or in all of them for ""."""
-        before, after = await asyncio.gather(self._list(self._good), self._list(self._newest))
-        if before["kind"] == "sections":
-            if not subject:
-                self._report.remedies.append(whole_remedy(before["entry"]))
-            return
-        parts = before["entries"]
-        # A gap stores a long or unprintable name in another form. All parts are compared then.
-        parts = [part for part in parts if part["name"] == subject] or parts
-        losses = await self._without_later(losses_between(parts, after["entries"]))
-        # A directory that is missing at this level was only removed from the configuration.
-        dropped = [loss for loss in losses if loss.state == "missing" and loss.entry["kind"] == "database"]
-        if dropped:
-            self._report.losses += dropped
-            self._report.remedies.append(Remedy(tuple(loss.entry for loss in dropped), "add"))
-        for loss in losses:
-            if loss.state == "shrunk":
-                await self._compare_inside(loss)
+    async def _add_named(self, named: Sequence[hw.Json], more: int) -> None:
+        """Report the losses that a gap has `named`, with their restores. `more` counts its other losses."""
+        groups: dict[tuple[str, str], list[hw.Json]] = defaultdict(list)
+        for loss in named:
+            groups[loss["snapshot"], loss["container"]].append(loss)
+        dropped: dict[str, list[hw.Json]] = defaultdict(list)
+        remedies: list[Remedy] = []
+        for (snapshot, container), losses in groups.items():
+            listing = await self._list(snapshot, [container] if container else ())
+            whole = next((named_loss(listing["entry"], loss) for loss in losses if not loss["name"]), None)
+            if listing["entry"]["kind"] == "directory":
+                only = () if whole or more else [loss["name"] for loss in losses]
+                found = await self._add_files(snapshot, listing["entry"], only)
+            elif whole and whole.state == "missing":
+                self._report.losses.append(whole)
+                dropped[snapshot].append(whole.entry)
+                found = []
+            else:
+                self._report.more = more
+                found = self._add_tables(listing, losses, whole)
+            remedies += [replace(remedy, snapshot=snapshot) for remedy in found]
+        self._report.remedies += [
+            Remedy(tuple(entries), "add", snapshot) for snapshot, entries in dropped.items()
+        ]
+        self._report.remedies += remedies
 
-    async def _compare_inside(self, part: Loss) -> None:
-        """Report the tables or files that a shrunken database or directory has lost."""
+    def _add_tables(self, listing: hw.Json, named: Sequence[hw.Json], whole: Loss | None) -> list[Remedy]:
+        """Report the `named` tables in the `listing` of their database, and return their restores."""
+        entries = {entry["name"]: entry for entry in listing["entries"]}
+        tables = [named_loss(entries[loss["name"]], loss) for loss in named if loss["name"] in entries]
+        self._report.losses += [whole, *tables] if whole else tables
+        are_all_gone = len(tables) == listing["total"] > 1 and all(loss.state == "missing" for loss in tables)
+        if not are_all_gone and (len(tables) < len(named) or self._report.more):
+            return [whole_remedy(listing["entry"])]
+        return remedies_within(listing["entry"], tables, listing["total"])
+
+    async def _add_files(self, snapshot: str, directory: hw.Json, only: Sequence[str]) -> list[Remedy]:
+        """Report the files that a directory has lost, or `only` these entries. Return their restores."""
+        losses = []
         for flags in (("--recursive",), ()):
             before, after = await asyncio.gather(
-                self._list(self._good, part.place, *flags), self._list(self._newest, part.place, *flags)
+                self._list(snapshot, directory["place"], *flags),
+                self._list(self._newest.id, directory["place"], *flags),
             )
             if max(before["total"], after["total"]) <= _MAX_ENTRIES:
-                losses = losses_between(before["entries"], after["entries"])
-                losses = await self._without_later(losses, part.place, *flags)
+                losses = lost_files(before["entries"], after["entries"])
                 break
-        else:
-            losses = []
-        self._report.losses += losses or [part]
-        self._report.remedies += remedies_within(part.entry, losses, before["total"])
+        if only:
+            folders = tuple(f"{name}/" for name in only)
+            losses = [loss for loss in losses if f"{loss.place[0]}/".startswith(folders)]
+        self._report.losses += losses
+        return remedies_within(directory, losses, before["total"])
 
-    async def _without_later(self, losses: list[Loss], place: Sequence[str] = (), *flags: str) -> list[Loss]:
-        """Return the `losses` that the first backup with the gap had already, and report the others."""
-        if self._first.id == self._newest.id:
-            return losses
-        first = await self._list(self._first, place, *flags)
-        early = {loss.place for loss in losses_between((loss.entry for loss in losses), first["entries"])}
-        self._report.later_losses += [loss for loss in losses if loss.place not in early]
-        return [loss for loss in losses if loss.place in early]
-
-    async def _list(self, backup: Backup, place: Sequence[str] = (), *flags: str) -> hw.Json:
+    async def _list(self, snapshot: str, place: Sequence[str] = (), *flags: str) -> hw.Json:
         """Return the answer of ``ls`` for a place in a backup, or raise Denied."""
-        contents = replace(self._contents, snapshot=backup.id, entry=entry_name(place))
+        contents = replace(self._contents, snapshot=snapshot, entry=entry_name(place))
         answer = await contents.site.processes.start(contents.words(*flags, *flag("limit", _MAX_ENTRIES)))
         if answer.problem:
             raise refused(answer.problem.code, answer.problem.message)

@@ -242,6 +242,11 @@ class DumpProof:
     `file_sizes` SHOULD have the bytes of each folder, and of each file and folder at its top level, by full
     path. `may_shrink` are patterns for the parts that may shrink without an alert, in addition to the user's
     patterns.
+
+    A database's entry SHOULD have ``rows`` (for collections, ``documents``), which maps each table to the
+    bytes of its rows in the dump, followed by a sample: ``"5120 3fa1 9c07"``. A sample is a few words, such
+    as checksums of rows, of which some stay the same if the table is renamed or restored. ``referenced`` are
+    the tables that others refer to, parents first. The catalog's ``samples`` are those of the `file_sizes`.
     """
 
     member: str

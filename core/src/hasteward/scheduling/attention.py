@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from hasteward.domain.snapshots.gaps import FORKED, SAVED_WITH_GAP, SHRUNK, BackupGap
+from hasteward.domain.snapshots.lost_data import restore_command
 from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
     AbandonedScratch,
@@ -418,7 +419,9 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
     for gap in fact.gaps:
         if gap.accepted:
             continue
-        hint = f"{gap.hint}\n{accept_hint}" if gap.hint else accept_hint
+        restores = [restore_command(fact.flags, flags) for flags in gap.restores]
+        first, *further = restores or [_command_line("get backups", fact.flags)]
+        hint = "\n".join(filter(None, (*further, gap.hint, accept_hint)))
         if gap.code == FORKED and not fact.accept:
             hint = gap.hint  # It offers both branches, and the newest backup may be the stale one.
         yield Reason(
@@ -428,7 +431,7 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
             code=gap.code,
             text=gap.text,
             summary=_gap_summary(gap),
-            next=_command_line("get backups", fact.flags),
+            next=first,
             hint=hint,
             last_good=gap.last_without_time,
             item=gap.id,

@@ -214,6 +214,8 @@ def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case
     match task.kind:
         case TaskKind.BACKUP:
             text = f"{snapshot} in {task.repository}, {size(count('size'))}"
+            if lost_tables := facts.get("lostTables"):
+                text += f"; since the last backup, {lost_tables}"
         case TaskKind.RESTORE | TaskKind.PLAN:
             done = f"{snapshot} was restored" if facts.get("snapshot") else "undone"
             text = f"{done}: {_join_items(facts.get('restored')) or 'nothing'}"

@@ -1,4 +1,4 @@
-"""The sizes of a backup's parts, and the losses between two backups."""
+"""The sizes of a backup's parts, according to the manifests of this and of earlier releases."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ import pytest
 
 from hasteward.domain.backups.sizes import (
     RECORDED_ENTRIES,
-    TOTAL,
-    SizeLoss,
+    WHOLE,
+    Part,
     Sizes,
-    describe_losses,
-    is_fluctuating,
-    is_steady,
-    losses,
+    comparable_sizes,
     sizes_of,
     with_largest_entries,
+    with_largest_tables,
 )
+from hasteward.domain.snapshots.lost_data import DataKind
 from hasteward.domain.snapshots.manifest import Manifest, Section
 
-KIB = 1024
+SHOP = Part("shop")
+ORDERS = Part("shop", "orders")
 
 
 def manifest(catalog: dict[str, Any], *dumped: tuple[str, int]) -> Manifest:
@@ -29,120 +29,105 @@ def manifest(catalog: dict[str, Any], *dumped: tuple[str, int]) -> Manifest:
     return Manifest("", "", "", "", "", "", "", "", 100, sections, "", "", "", "", "", catalog)
 
 
-def server(**databases: int) -> Sizes:
-    return Sizes(sum(databases.values()), databases)
+def with_headings(entry: dict[str, Any], **lengths: int) -> Manifest:
+    """The manifest of a database `shop` whose dump has this many bytes below the heading of each table."""
+    parts, end = [("table orders", 10, "")], 10
+    for name, length in lengths.items():
+        end += length
+        parts.append((f"rows of table {name}", end, ""))
+    sections = (
+        Section("roles", "", 0, 0, "", ""),
+        Section("content", "shop", 0, end, "", "", parts=tuple(parts)),
+    )
+    return replace(manifest({"databases": {"shop": entry}}), sections=sections)
 
 
-def folder(**files: int) -> Sizes:
-    total = sum(files.values())
-    return Sizes(total, paths={"/srv": total}, entries={f"/srv/{name}": size for name, size in files.items()})
+def members(sizes: Sizes) -> dict[str, int]:
+    return {part.member: size for part, size in sizes.of.items() if part.member}
 
 
 @pytest.mark.parametrize(
     ("catalog", "expected"),
     [
-        ({}, Sizes(100)),
-        ({"databases": ["shop", "not dumped"]}, Sizes(100, {"shop": 30})),
-        ({"schemas": {"shop": {"bytes": 900}, "wiki": {"bytes": 7}}}, Sizes(100, {"shop": 30, "wiki": 7})),
-        ({"folders": {"/srv": {"bytes": 7}}}, Sizes(100, paths={"/srv": 7})),
+        ({}, {}),
+        ({"databases": ["shop", "not dumped"]}, {SHOP: 30}),
+        ({"schemas": {"shop": {"bytes": 900}, "wiki": {"bytes": 7}}}, {SHOP: 30, Part("wiki"): 7}),
+        ({"folders": {"/srv": {"bytes": 7}}}, {Part("/srv"): 7}),
+        ({"databases": {"shop": {"rows": 7}}}, {SHOP: 30}),
+        ({"databases": {"shop": {"rows": {"orders": "many"}}}}, {SHOP: 30}),
     ],
 )
 def test_a_part_has_the_size_of_its_sections_or_else_that_in_the_catalog(
-    catalog: dict[str, Any], expected: Sizes
+    catalog: dict[str, Any], expected: dict[Part, int]
 ) -> None:
-    assert sizes_of(manifest(catalog, ("shop", 10), ("roles", 5), ("shop", 20))) == expected
+    sizes = sizes_of(manifest(catalog, ("shop", 10), ("roles", 5), ("shop", 20)))
+    assert (sizes.of, sizes.member_kinds) == ({WHOLE: 100, **expected}, {})
 
 
-def test_measured_files_are_the_entries_of_their_path() -> None:
-    measured = replace(manifest({"folders": ["/srv"]}), file_sizes={"/srv": 100, "/srv/wiki": 100})
+@pytest.mark.parametrize(("key", "kind"), [("rows", DataKind.TABLE), ("documents", DataKind.COLLECTION)])
+def test_tables_and_collections_are_the_members_of_their_database(key: str, kind: DataKind) -> None:
+    entry = {key: {"orders": "7 a b"}, "referenced": ["orders"]}
 
-    assert sizes_of(measured) == folder(wiki=100)
+    sizes = sizes_of(manifest({"schemas": {"shop": entry}}, ("shop", 10)))
+
+    assert sizes == Sizes(
+        {WHOLE: 100, SHOP: 10, ORDERS: 7},
+        frozenset({"shop"}),
+        {"shop": kind},
+        {ORDERS: frozenset("ab")},
+        (ORDERS,),
+    )
+    assert [sizes.kind(part) for part in sizes.of] == [DataKind.BACKUP, DataKind.DATABASE, kind]
+
+
+def test_measured_files_are_the_members_of_their_path() -> None:
+    catalog = {"folders": ["/srv"], "samples": {"/srv/wiki": "9@1"}}
+    wiki = Part("/srv", "/srv/wiki")
+
+    sizes = sizes_of(replace(manifest(catalog), file_sizes={"/srv": 100, "/srv/wiki": 90}))
+
+    assert (sizes.of, sizes.sample(wiki)) == ({WHOLE: 100, Part("/srv"): 100, wiki: 90}, {"9@1"})
+    assert (sizes.paths, sizes.kind(wiki.owner), sizes.kind(wiki)) == (["/srv"], DataKind.PATH, DataKind.FILE)
+
+
+@pytest.mark.parametrize(("size", "is_same"), [(1024, True), (1151, True), (1152, False), (1023, False)])
+def test_the_fingerprint_changes_before_a_size_falls_by_an_eighth(size: int, is_same: bool) -> None:
+    assert (Sizes({ORDERS: size}).fingerprint == Sizes({ORDERS: 1150}).fingerprint) is is_same
+
+
+def test_the_rows_of_an_earlier_release_are_estimated_without_their_statements() -> None:
+    earlier = with_headings({}, orders=9300, wide=2000, dropped=5000, empty=300, partition=7000)
+    later = with_headings({"rows": {"orders": "0", "wide": "0"}}, orders=300, wide=2000, partition=300)
+
+    sizes = comparable_sizes(earlier, later)
+
+    assert members(sizes) == {"orders": 9000, "wide": 0, "dropped": 3976, "empty": 0}
+    assert sizes.kind(ORDERS) is DataKind.TABLE
+    assert comparable_sizes(later, later) == sizes_of(later)
+    assert comparable_sizes(with_headings({}), later).member_kinds == {}
+
+
+def test_the_collections_of_an_earlier_release_have_their_recorded_sizes() -> None:
+    earlier = manifest({"databases": {"shop": {"bytes": 9, "sizes": {"orders": 7, "system.buckets.t": 2}}}})
+    later = manifest({"databases": {"shop": {"bytes": 0, "documents": {}}}})
+    assert members(comparable_sizes(earlier, later)) == {"orders": 7}
 
 
 def test_a_manifest_keeps_all_paths_and_only_the_largest_entries() -> None:
     stored = {"/srv": 0} | {f"/srv/{number}": 2 for number in range(RECORDED_ENTRIES)}
-    measured = replace(manifest({"folders": ["/srv"]}), file_sizes={"/srv/small": 1, **stored})
+    catalog = {"folders": ["/srv"], "samples": {"/srv/small": "a", "/srv/0": "b"}}
 
-    assert with_largest_entries(measured) == replace(measured, file_sizes=stored)
+    limited = with_largest_entries(replace(manifest(catalog), file_sizes={"/srv/small": 1, **stored}))
 
-
-def test_what_is_left_out_is_subtracted_from_its_path_and_from_the_total() -> None:
-    two_paths = Sizes(9, paths={"/etc": 4, "/srv": 5}, entries={"/etc/hosts": 4, "/srv/wiki": 5})
-
-    assert server(shop=5, wiki=3).without({"shop"}) == server(wiki=3)
-    assert folder(shop=5, wiki=3).without({"/srv/shop"}) == folder(wiki=3)
-    assert folder(shop=5).without({"/srv/shop"}) == folder()
-    assert two_paths.without({"/etc"}) == folder(wiki=5)
+    assert (limited.file_sizes, limited.catalog["samples"]) == (stored, {"/srv/0": "b"})
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "expected"),
-    [
-        pytest.param(server(shop=20_000), server(shop=10_000), [], id="half is left"),
-        pytest.param(
-            server(shop=20_000),
-            server(shop=9999),
-            [SizeLoss("shop", 20_000, 9999, is_database=True)],
-            id="less than half is left",
-        ),
-        pytest.param(server(shop=4096), server(), [], id="trivial"),
-        pytest.param(
-            folder(a=1, b=4096),
-            folder(),
-            [SizeLoss("/srv/b", 4096, None), SizeLoss("/srv/a", 1, None)],
-            id="not trivial together",
-        ),
-        pytest.param(
-            folder(a=9000),
-            replace(folder(a=10), entries=None),
-            [SizeLoss("/srv", 9000, 10)],
-            id="entries were not measured",
-        ),
-        pytest.param(Sizes(9000), Sizes(10), [SizeLoss(TOTAL, 9000, 10)], id="no parts"),
-    ],
-)
-def test_a_loss_is_named_once_and_as_exactly_as_possible(
-    before: Sizes, after: Sizes, expected: list[SizeLoss]
-) -> None:
-    assert losses(before, after) == expected
+def test_a_manifest_that_is_too_large_keeps_the_largest_tables() -> None:
+    shop = {"rows": {"orders": "10 a", "users": "9 b"}, "referenced": ["users", "orders"], "bytes": 1}
+    whole = manifest({"schemas": {"shop": shop, "wiki": {"rows": {"pages": "8"}}}})
 
-
-@pytest.mark.parametrize(
-    ("loss", "text"),
-    [
-        (SizeLoss("shop", KIB, None, is_database=True), "database shop has gone"),
-        (SizeLoss("/srv", KIB, None), "/srv has gone"),
-        (SizeLoss(TOTAL, KIB, 0), "the backup has shrunk from 1.0 KiB to 0 B"),
-    ],
-)
-def test_a_loss_in_words(loss: SizeLoss, text: str) -> None:
-    assert describe_losses([loss]) == text
-
-
-@pytest.mark.parametrize(
-    ("history", "expected"),
-    [
-        ([10, 4, 10], True),
-        ([10, 7, 4, 7, 10], True),
-        ([10, 5, 10], False),
-        ([10, 4, 4], False),
-        ([4, 4, 10], False),
-    ],
-)
-def test_a_size_varies_if_it_has_halved_and_come_back(history: list[int], expected: bool) -> None:
-    assert is_fluctuating(history) is expected
-
-
-@pytest.mark.parametrize(
-    ("history", "expected"),
-    [
-        ([10], False),
-        ([10, 5], True),
-        ([10, 4], False),
-        ([10, 10, 0], False),
-        ([10, 10, 10, 0], True),
-        ([10, 10, 10, 0, 10], False),
-    ],
-)
-def test_a_part_is_steady_if_it_is_neither_new_nor_varying(history: list[int], expected: bool) -> None:
-    assert is_steady(history) is expected
+    assert with_largest_tables(whole, 1).catalog["schemas"] == {
+        "shop": {"rows": {"orders": "10 a"}, "referenced": ["orders"], "bytes": 1},
+        "wiki": {"rows": {}, "referenced": []},
+    }
+    assert with_largest_tables(manifest({}), 1) == manifest({})

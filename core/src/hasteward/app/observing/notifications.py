@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
@@ -28,6 +28,8 @@ _LONGEST_LINE = 600
 #: a little less than a week, because a job may start somewhat earlier than it did a week ago
 _REMINDER_INTERVAL = timedelta(days=7, hours=-2)
 _NEXT = "    next: "
+#: A line of a hint that begins so is a further restore, which follows the reason's `next`.
+_RESTORE = "hasteward restore "
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,10 +41,17 @@ class Message:
     bad: bool = False
 
 
+def with_completed_commands(reason: Reason, complete: Callable[[str], str]) -> Reason:
+    """Return the reason with `complete` applied to each command that its notification shows."""
+    lines = (complete(line) if line.startswith(_RESTORE) else line for line in reason.hint.splitlines())
+    return replace(reason, next=complete(reason.next), hint="\n".join(lines))
+
+
 def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     """Build the paragraph of a notification that says why `subject`, a cluster or a name, needs attention.
 
-    It has a title, the cause, hints, the time of the last success, and one command to run next.
+    It has a title, the cause, hints, the time of the last success, and one command to run next. Only lost
+    data can need several commands: a restore for each table.
     """
     # To the recipient, a gap in a backup and a failed native backup are both problems of the "backup".
     about = "backup" if reason.about in {GAP, "native"} else reason.about
@@ -50,6 +59,8 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     # Hints that contain a command are dropped, because a message suggests only one command.
     hints = (line for line in reason.hint.splitlines() if not re.search(r"(^|: )hasteward \w", line))
     text = [title, f"Cause: {reason.text}", *(f"hint: {line}" for line in hints)]
+    if reason.about == GAP and reason.next.startswith(_RESTORE) and "hasteward accept" in reason.hint:
+        text.append("hint: if the loss is intended, `hasteward accept` ends this alert")
     if reason.repository not in {"", subject}:
         text.append(f"Repository: {reason.repository}")
     if reason.last_good:
@@ -57,6 +68,8 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     elif about == "backup":
         text.append(f"Last good backup: {'none' if reason.code == 'backup.missing' else 'unknown'}")
     text.append(_NEXT + reason.next)
+    if reason.about == GAP and reason.next.startswith(_RESTORE):
+        text += [_NEXT + line for line in reason.hint.splitlines() if line.startswith(_RESTORE)]
     # The key identifies this problem across runs. For a gap, `item` is the gap's id. It must come last,
     # because the operator recognizes an accepted gap by the end of the key.
     key = f"{subject} {reason.about} {reason.repository} {reason.item}"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.app import traits
-from hasteward.app.observing.notifications import notice_part, reason_part, titled
+from hasteward.app.observing.notifications import notice_part, reason_part, titled, with_completed_commands
 from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, BackupGap
@@ -98,7 +98,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     findings = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
     for reason in attention_reasons(facts, answer.timestamp):
         if reason.about == GAP:
-            part = reason_part(work.subject, replace(reason, next=work.completed(reason.next)))
+            part = reason_part(work.subject, with_completed_commands(reason, work.completed))
             findings.append(replace(part, key=gap_key(reason.item), scope=_series_scope(work), job=job))
         elif reason.code == DAMAGED:
             key = damage_key(work.location)

@@ -5,18 +5,40 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
 from typing import Any
 
 from hasteward.app.output.document import Result, dumps
 from hasteward.domain.snapshots.gaps import MORE_GAPS, BackupGap, truncate_text
+from hasteward.domain.snapshots.lost_data import LostData
 from hasteward.domain.units import counted
 
 #: how much of a termination message (4 KiB) the gaps may take, not counting the gap that summarizes the rest
 _MAX_GAPS_BYTES = 2000
 _MAX_TEXT_LENGTH = 300
 _MAX_SUBJECT_LENGTH = 64
+#: how much of that the named losses of one gap may take
+_MAX_LOSSES_BYTES = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class LossData(LostData, Result):
+    """Data that has gone, or has less than half of its size left.
+
+    `kind` is backup, database, table, collection, path or file. `container` is the database or backed-up
+    path, and `name` the table, collection or top-level file or folder in it. `before` and `after` are bytes;
+    `after` is null if it has gone. `snapshot` is the backup from which to restore it, empty if there is none.
+    """
+
+
+def losses_data(losses: Iterable[LostData]) -> tuple[LossData, ...]:
+    """Convert losses to their form in a JSON result."""
+    return tuple(LossData(**_fields_of(loss)) for loss in losses)
+
+
+def _fields_of(value: BackupGap | LostData) -> dict[str, Any]:
+    return {field.name: getattr(value, field.name) for field in fields(value)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,13 +48,15 @@ class GapData(BackupGap, Result):
 
     `lost` means that an earlier backup had the data. `lastWithout` is the id of the last backup without the
     gap, empty if there is none. If directories were added since, `lastWithoutPaths` are those that it has.
-    `hint` says how to close it.
+    `hint` says how to close it. `losses` name what is missing, and `moreLosses` counts what they do not name.
     """
+
+    losses: tuple[LossData, ...] = ()
 
 
 def gaps_data(gaps: Iterable[BackupGap]) -> tuple[GapData, ...]:
     """Convert gaps to their form in a JSON result."""
-    return tuple(GapData(**asdict(gap)) for gap in gaps)
+    return tuple(GapData(**_fields_of(gap) | {"losses": losses_data(gap.losses)}) for gap in gaps)
 
 
 def gap_facts(gaps: Sequence[BackupGap]) -> list[dict[str, Any]]:
@@ -52,6 +76,9 @@ def gap_facts(gaps: Sequence[BackupGap]) -> list[dict[str, Any]]:
 
 def _shorten_gap(gap: BackupGap) -> BackupGap:
     """Shorten a gap for a termination message. A long hint is dropped, not truncated."""
+    losses = [replace(loss, snapshot=loss.snapshot[:8]) for loss in gap.losses]
+    while len(dumps(losses)) > _MAX_LOSSES_BYTES:
+        losses.pop()
     return replace(
         gap,
         subject=truncate_text(gap.subject, _MAX_SUBJECT_LENGTH),
@@ -59,6 +86,8 @@ def _shorten_gap(gap: BackupGap) -> BackupGap:
         hint=gap.hint if len(gap.hint) <= _MAX_TEXT_LENGTH else "",
         last_without=gap.last_without[:8],
         last_without_paths=(),
+        losses=tuple(losses),
+        more_losses=gap.more_losses + len(gap.losses) - len(losses),
     )
 
 
@@ -72,6 +101,12 @@ def _summarize_gaps(gaps: Sequence[BackupGap]) -> BackupGap:
         since=gaps[0].since,
         lost=any(gap.lost for gap in gaps),
     )
+
+
+def _parse_loss(row: Mapping[str, Any]) -> LostData:
+    after = None if row["after"] is None else int(row["after"])
+    kind, container, name, snapshot = (str(row[key]) for key in ("kind", "container", "name", "snapshot"))
+    return LostData(kind, container, name, int(row["before"]), after, snapshot)
 
 
 def gaps_of(facts: Mapping[str, Any]) -> tuple[BackupGap, ...]:
@@ -91,6 +126,8 @@ def gaps_of(facts: Mapping[str, Any]) -> tuple[BackupGap, ...]:
                 hint=str(row.get("hint", "")),
                 lost=bool(row.get("lost")),
                 last_without=str(row.get("lastWithout", "")),
+                losses=tuple(map(_parse_loss, row.get("losses", ()))),
+                more_losses=int(row.get("moreLosses", 0)),
             )
             time = row.get("lastWithoutTime")
             gaps.append(replace(gap, last_without_time=datetime.fromisoformat(time) if time else None))

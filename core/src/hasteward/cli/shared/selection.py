@@ -35,8 +35,8 @@ SHARE = (
 MAY_SHRINK = per_run(
     "may_shrink",
     Kind.LIST,
-    "Do not alert when matching data shrinks. The pattern, such as 'test_*', matches databases, paths, and"
-    " top-level files or directories. They are still backed up. May be repeated.",
+    "Do not alert when matching data shrinks. The pattern, such as 'test_*', matches databases, tables,"
+    " paths, and top-level files or directories. They are still backed up. May be repeated.",
     metavar="PATTERN",
 )
 POINT_IN_TIME = per_run(

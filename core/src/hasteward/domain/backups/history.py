@@ -9,8 +9,9 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from datetime import datetime
 
-from hasteward.domain.snapshots.gaps import FORKED, NOT_COMPARED, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, NOT_COMPARED, SHRUNK, BackupGap
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, on_branch
+from hasteward.domain.snapshots.pins import unexpired_pins
 from hasteward.domain.snapshots.series import lineages, source_of
 
 
@@ -128,10 +129,22 @@ def needed_for_gaps(entries: Sequence[SnapshotEntry]) -> dict[str, str]:
         for gap in _unaccepted_gaps(series):
             # A backup that could not list its predecessors could not name the last good backup either.
             last_good = compared_id if gap.code == NOT_COMPARED else gap.last_without
-            needed.setdefault(last_good, f"last without gap {gap.id}")
+            for snapshot_id in (last_good, *gap.needed_backups):
+                needed.setdefault(snapshot_id, f"last without gap {gap.id}")
             if gap not in series[0].gaps:
                 needed.setdefault(compared_id, f"records gap {gap.id}")
     return needed
+
+
+def kept_after_losses(entries: Sequence[SnapshotEntry], pin_days: int, now: datetime) -> list[SnapshotEntry]:
+    """Return the backups that a pin or an open gap about lost data keeps. Pins last for `pin_days`."""
+    needed: set[str] = set()
+    for gap in open_gaps(entries):
+        if gap.lost or gap.code == SHRUNK:
+            needed |= gap.needed_backups
+    return [
+        entry for entry in entries if entry.snapshot.id in needed or unexpired_pins(entry.pins, pin_days, now)
+    ]
 
 
 def _active_series(entries: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:

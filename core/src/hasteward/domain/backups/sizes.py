@@ -1,135 +1,164 @@
-"""The sizes of a backup's parts, and what was lost between two backups.
+"""The parts of a backup, and their sizes according to its manifest.
 
-The parts are the databases, or the backed-up paths. A path's top-level files and folders are its entries.
+A backup consists of databases or paths, and these have members: tables or collections, and top-level files
+and folders. A table is measured by its rows, without its definition.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+import heapq
+from collections import Counter, defaultdict
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
 
-from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.snapshots.gaps import digest
+from hasteward.domain.snapshots.lost_data import DataKind
 from hasteward.domain.snapshots.manifest import Manifest
-from hasteward.domain.units import size, some_of
 
-#: the name of the backup as a whole
-TOTAL = ""
-#: A manifest is read into memory, so it records only this many entries, the largest.
+#: A manifest is read into memory, so it records only this many files and folders, the largest.
 RECORDED_ENTRIES = 10_000
-#: a part is steady if it had about its size in this many backups
-_STEADY_BACKUPS = 3
+#: the keys under which a database's entry in the catalog has the sizes of its members
+_MEMBER_KEYS = {"rows": DataKind.TABLE, "documents": DataKind.COLLECTION}
+_ROWS_HEADING = "rows of table "
+#: Up to this many bytes below the heading of a table's rows are comments and statements.
+_EMPTY_TABLE_BYTES = 1024
+#: The fingerprint has this many leading bits of each size, so it changes before a size falls by an eighth.
+_FINGERPRINT_BITS = 4
+
+
+class Part(NamedTuple):
+    """A database or path (`container`), or its `member`. A file or folder is named by its full path."""
+
+    container: str
+    member: str = ""
+
+    @property
+    def owner(self) -> Part:
+        """The database or path of a member. For a database or path, it is the part itself."""
+        return Part(self.container)
+
+
+#: the backup as a whole
+WHOLE = Part("")
 
 
 @dataclass(frozen=True, slots=True)
 class Sizes:
-    """The sizes in bytes of a backup and of its databases, paths and entries, by name.
+    """The size in bytes `of` each part of a backup, including `WHOLE`.
 
-    An entry is a top-level file or folder of a path, named by its full path. `entries` is None if they were
-    not measured.
+    `member_kinds` has the containers whose members were measured, and says what these are. Two `samples` of
+    a member overlap if they are of mostly the same data. `referenced` are the tables that other tables refer
+    to, parents first.
     """
 
-    total: int
-    databases: Mapping[str, int] = field(default_factory=dict)
-    paths: Mapping[str, int] = field(default_factory=dict)
-    entries: Mapping[str, int] | None = None
+    of: Mapping[Part, int]
+    databases: frozenset[str] = frozenset()
+    member_kinds: Mapping[str, DataKind] = field(default_factory=dict)
+    samples: Mapping[Part, frozenset[str]] = field(default_factory=dict)
+    referenced: tuple[Part, ...] = ()
 
     @property
-    def parts(self) -> dict[str, int]:
-        """The sizes of the databases and the backed-up paths, by name."""
-        return {**self.databases, **self.paths}
+    def containers(self) -> list[Part]:
+        """The databases and paths."""
+        return [part for part in self.of if part.container and not part.member]
 
     @property
-    def by_name(self) -> dict[str, int]:
-        """All sizes in one map: databases, paths, entries, and the whole backup under the name `TOTAL`."""
-        return {**self.parts, **(self.entries or {}), TOTAL: self.total}
+    def paths(self) -> list[str]:
+        """The backed-up paths."""
+        return [part.container for part in self.containers if part.container not in self.databases]
 
     @property
     def fingerprint(self) -> str:
-        """A digest of all names and rough sizes. If two backups share it, nothing has gone or halved."""
-        # The bit length stands for the rough size: it always changes when a size halves.
-        magnitudes = [f"{name} {length.bit_length()}" for name, length in sorted(self.by_name.items())]
-        return digest(*magnitudes)
+        """A digest of all names and rough sizes. If two backups share it, nothing has gone or shrunk much."""
+        return digest(*(f"{part} {_rounded(size)}" for part, size in sorted(self.of.items())))
 
-    def without(self, names: Collection[str]) -> Sizes:
-        """Return the sizes that the backup would have without the named databases, paths and entries.
+    def size(self, part: Part) -> int:
+        """Return the size of a part; 0 if the backup lacks it."""
+        return self.of.get(part, 0)
 
-        A removed entry reduces the size of its path, and everything removed reduces the total.
-        """
-        databases = {name: length for name, length in self.databases.items() if name not in names}
-        paths = {name: length for name, length in self.paths.items() if name not in names}
-        entries = {}
-        for name, length in (self.entries or {}).items():
-            path = path_of(name)
-            if path not in paths:
-                continue
-            if name in names:
-                paths[path] = max(0, paths[path] - length)
-            else:
-                entries[name] = length
-        removed = sum(self.parts.values()) - sum(databases.values()) - sum(paths.values())
-        return Sizes(
-            total=max(0, self.total - removed),
-            databases=databases,
-            paths=paths,
-            entries=None if self.entries is None else entries,
-        )
+    def sample(self, part: Part) -> frozenset[str]:
+        """Return the sample of a part's data, which is empty if there is none."""
+        return self.samples.get(part, frozenset())
+
+    def measures(self, part: Part) -> bool:
+        """Return whether the size of `part` is known. It is not if only its container was measured."""
+        return not part.member or part.container in self.member_kinds or part.owner not in self.of
+
+    def kind(self, part: Part) -> DataKind:
+        """Return what one of the backup's parts is."""
+        if part.member:
+            return self.member_kinds[part.container]
+        if part == WHOLE:
+            return DataKind.BACKUP
+        return DataKind.DATABASE if part.container in self.databases else DataKind.PATH
 
 
-@dataclass(frozen=True, slots=True)
-class SizeLoss:
-    """A part or an entry that has less than half of its bytes left. `after` is None if it has gone."""
-
-    name: str
-    before: int
-    after: int | None
-    is_database: bool = False
-
-    @property
-    def lost(self) -> int:
-        """The bytes that are missing."""
-        return self.before - (self.after or 0)
-
-    @property
-    def text(self) -> str:
-        """The loss in words, such as ``database shop has gone``."""
-        subject = label(self.name, is_database=self.is_database)
-        if self.after is None:
-            return f"{subject} has gone"
-        return f"{subject} has shrunk from {size(self.before)} to {size(self.after)}"
+def _rounded(size: int) -> int:
+    dropped_bits = max(0, size.bit_length() - _FINGERPRINT_BITS)
+    return size >> dropped_bits << dropped_bits
 
 
-def label(name: str, *, is_database: bool) -> str:
-    """Return how messages refer to a database, a path, or the whole backup (whose name is "")."""
-    if is_database:
-        return f"database {name}"
-    return name or "the backup"
-
-
-def path_of(entry: str) -> str:
-    """Return the backed-up directory that a top-level file or folder is in: ``/srv`` for ``/srv/www``."""
-    return entry.rpartition("/")[0]
+def entry_part(path: str) -> Part:
+    """Return the part for a top-level file or folder: ``/srv/www`` is a member of ``/srv``."""
+    return Part(path.rpartition("/")[0], path)
 
 
 def sizes_of(manifest: Manifest) -> Sizes:
-    """Return the sizes of a backup's databases, directories and their top-level entries, from its manifest.
-
-    The entries are None if the manifest has no `file_sizes`, as in those of earlier releases.
-    """
+    """Return the sizes of a backup's parts. `DumpProof` describes where a manifest has them."""
     dumped: Counter[str] = Counter()
     for section in manifest.sections:
         dumped[section.name] += section.length
     catalog = manifest.catalog
-    databases = _part_sizes(catalog.get("databases", catalog.get("schemas")), dumped)
-    paths = _part_sizes(catalog.get("folders"), {**dumped, **manifest.file_sizes})
-    if not manifest.file_sizes:
-        return Sizes(manifest.size, databases, paths)
-    entries = {name: length for name, length in manifest.file_sizes.items() if name not in paths}
-    return Sizes(manifest.size, databases, paths, entries)
+    databases = _container_sizes(catalog.get(_databases_key(catalog)), dumped)
+    paths = _container_sizes(catalog.get("folders"), {**dumped, **manifest.file_sizes})
+    sizes = {WHOLE: manifest.size} | {Part(name): size for name, size in (databases | paths).items()}
+    member_kinds = dict.fromkeys(paths if manifest.file_sizes else (), DataKind.FILE)
+    samples = {}
+    for path, size in manifest.file_sizes.items():
+        part = entry_part(path)
+        if path not in paths and part.container in paths:
+            sizes[part] = size
+            samples[part] = frozenset(catalog.get("samples", {}).get(path, "").split())
+    referenced: list[Part] = []
+    for database, key, entry in _measured_databases(catalog):
+        member_kinds[database] = _MEMBER_KEYS[key]
+        referenced += [Part(database, name) for name in entry.get("referenced", ())]
+        for name, measurement in entry[key].items():
+            size_text, *sample = measurement.split()
+            sizes[Part(database, name)] = int(size_text)
+            samples[Part(database, name)] = frozenset(sample)
+    return Sizes(sizes, frozenset(databases), member_kinds, samples, tuple(referenced))
 
 
-def _part_sizes(described: object, measured: Mapping[str, int]) -> dict[str, int]:
+def _databases_key(catalog: Mapping[str, Any]) -> str:
+    return "databases" if "databases" in catalog else "schemas"
+
+
+def _database_entries(catalog: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the catalog's description of each database, as far as the engine has written a mapping."""
+    described = catalog.get(_databases_key(catalog))
+    if not isinstance(described, dict):
+        return {}
+    return {name: entry for name, entry in described.items() if isinstance(entry, dict)}
+
+
+def _measured_databases(catalog: Mapping[str, Any]) -> list[tuple[str, str, dict[str, Any]]]:
+    """Return the name, the key of the measurements, and the entry of each database with measured members."""
+    measured = []
+    for name, entry in _database_entries(catalog).items():
+        measured += [(name, key, entry) for key in _MEMBER_KEYS if _are_measurements(entry.get(key))]
+    return measured
+
+
+def _are_measurements(value: object) -> bool:
+    """Return whether a value has our form. An engine of others may use the same key for something else."""
+    if not isinstance(value, dict):
+        return False
+    return all(isinstance(text, str) and text.partition(" ")[0].isdecimal() for text in value.values())
+
+
+def _container_sizes(described: object, measured: Mapping[str, int]) -> dict[str, int]:
     """Return the size of each database or folder that a manifest's catalog lists, if the size is known.
 
     `described` is ``["shop"]``, ``{"shop": 123}`` or ``{"shop": {"bytes": 123}}``. The size `measured` in the
@@ -148,65 +177,94 @@ def _part_sizes(described: object, measured: Mapping[str, int]) -> dict[str, int
     return sizes
 
 
+def comparable_sizes(earlier: Manifest, later: Manifest) -> Sizes:
+    """Return the sizes of the `earlier` backup, for a comparison with the `later` backup.
+
+    Releases before 0.2.2 did not measure tables. Their sizes are then estimated from what those recorded.
+    """
+    sizes = sizes_of(earlier)
+    entries = _database_entries(earlier.catalog)
+    estimated: dict[Part, int] = {}
+    member_kinds = dict(sizes.member_kinds)
+    for database, key, later_entry in _measured_databases(later.catalog):
+        if database in member_kinds or database not in entries:
+            continue
+        if _MEMBER_KEYS[key] is DataKind.COLLECTION:
+            # These are bytes in the dump. The collections of the server have other names than their data.
+            members = entries[database].get("sizes", {})
+            members = {name: size for name, size in members.items() if not name.startswith("system.")}
+        else:
+            members = _estimated_rows(database, earlier, later, later_entry[key])
+        if members:
+            member_kinds[database] = _MEMBER_KEYS[key]
+            estimated |= {Part(database, name): size for name, size in members.items()}
+    return replace(sizes, of={**sizes.of, **estimated}, member_kinds=member_kinds)
+
+
+def _estimated_rows(
+    database: str, earlier: Manifest, later: Manifest, later_rows: Mapping[str, str]
+) -> dict[str, int]:
+    """Estimate the bytes of each table's rows in `earlier`, from the length of the text below its heading.
+
+    That text has statements too. If `later` has the same table, it shows how long they are.
+    """
+    later_lengths = _lengths_below_headings(later, database)
+    rows = {}
+    for name, length in _lengths_below_headings(earlier, database).items():
+        statements = _EMPTY_TABLE_BYTES
+        if name in later_lengths:
+            if name not in later_rows:
+                continue  # a partition, which counts as its parent
+            statements = later_lengths[name] - _size_in(later_rows[name])
+        rows[name] = max(0, length - statements)
+    return rows
+
+
+def _lengths_below_headings(manifest: Manifest, database: str) -> dict[str, int]:
+    lengths = {}
+    for section in manifest.sections:
+        if section.name == database:
+            for heading, length in manifest.part_sizes(section.key).items():
+                if heading.startswith(_ROWS_HEADING):
+                    lengths[heading.removeprefix(_ROWS_HEADING)] = length
+    return lengths
+
+
+def _size_in(measurement: str) -> int:
+    return int(measurement.partition(" ")[0])
+
+
 def with_largest_entries(manifest: Manifest) -> Manifest:
-    """Return the manifest with `file_sizes` limited to the backed-up paths and their largest entries.
+    """Return the manifest with the sizes and samples of only the largest top-level files and folders."""
+    if not manifest.file_sizes:
+        return manifest
+    paths = set(sizes_of(manifest).paths)
+    entries = Counter({name: size for name, size in manifest.file_sizes.items() if name not in paths})
+    file_sizes = {name: size for name, size in manifest.file_sizes.items() if name in paths}
+    file_sizes |= dict(entries.most_common(RECORDED_ENTRIES))
+    catalog = dict(manifest.catalog)
+    if "samples" in catalog:
+        catalog["samples"] = {name: text for name, text in catalog["samples"].items() if name in file_sizes}
+    return replace(manifest, file_sizes=file_sizes, catalog=catalog)
 
-    The limit is needed because a stored manifest is read into memory.
+
+def with_largest_tables(manifest: Manifest, count: int) -> Manifest:
+    """Return the manifest with the sizes of only the `count` largest tables or collections.
+
+    A table that is not recorded is not compared by itself, but still counts towards its database.
     """
-    entries = Counter(sizes_of(manifest).entries)
-    paths = {name: length for name, length in manifest.file_sizes.items() if name not in entries}
-    return replace(manifest, file_sizes=paths | dict(entries.most_common(RECORDED_ENTRIES)))
-
-
-def losses(before: Sizes, after: Sizes) -> list[SizeLoss]:
-    """Return what has gone or shrunk to less than half between two backups, the largest loss first.
-
-    A path or the whole backup is reported only if the losses inside it do not explain its shrinking. The
-    result is empty if all losses together are no more than `NOISE_BYTES`.
-    """
-    remaining = after.by_name
-
-    def losses_among(sizes: Mapping[str, int]) -> list[SizeLoss]:
-        """Return a loss for each of these earlier sizes of which the later backup has less than half."""
-        return [
-            SizeLoss(name, length, remaining.get(name), is_database=name in before.databases)
-            for name, length in sizes.items()
-            if has_shrunk(remaining.get(name, 0), length)
-        ]
-
-    reported: list[SizeLoss] = []
-    if before.entries and after.entries is not None:
-        reported += losses_among(before.entries)
-    unexplained = before.without({loss.name for loss in reported})
-    reported += losses_among(unexplained.parts)
-    unexplained = before.without({loss.name for loss in reported})
-    reported += losses_among({TOTAL: unexplained.total})
-    if sum(loss.lost for loss in reported) <= NOISE_BYTES:
-        return []
-    return sorted(reported, key=lambda loss: loss.lost, reverse=True)
-
-
-def describe_losses(size_losses: Sequence[SizeLoss]) -> str:
-    """Describe the first few losses for a message, and count the rest."""
-    return some_of([loss.text for loss in size_losses])
-
-
-def is_fluctuating(history: Sequence[int]) -> bool:
-    """Return whether a size has fallen below half and recovered before, as a cache or a queue does."""
-    for index in range(1, len(history) - 1):
-        left_peak = max(history[:index])
-        right_peak = max(history[index + 1 :])
-        if has_shrunk(history[index], min(left_peak, right_peak)):
-            return True
-    return False
-
-
-def is_steady(history: Sequence[int]) -> bool:
-    """Return whether a database or path had a stable size, so that its shrinking deserves an alert.
-
-    `history` holds its sizes before that, newest first, with 0 where it was absent. None of the last three
-    may be below half of the newest, and the size must never have halved and recovered. Two sizes are enough,
-    because a short retention may keep no more backups.
-    """
-    recent = history[:_STEADY_BACKUPS]
-    return len(recent) > 1 and not has_shrunk(min(recent), recent[0]) and not is_fluctuating(history)
+    measured = _measured_databases(manifest.catalog)
+    if not measured:
+        return manifest
+    tables = []
+    for database, key, entry in measured:
+        tables += [(_size_in(text), database, name, text) for name, text in entry[key].items()]
+    largest: dict[str, dict[str, str]] = defaultdict(dict)
+    for _, database, name, text in heapq.nlargest(count, tables):
+        largest[database][name] = text
+    databases_key = _databases_key(manifest.catalog)
+    entries = dict(manifest.catalog[databases_key])
+    for database, key, entry in measured:
+        referenced = [name for name in entry.get("referenced", ()) if name in largest[database]]
+        entries[database] = entry | {key: largest[database], "referenced": referenced}
+    return replace(manifest, catalog={**manifest.catalog, databases_key: entries})

@@ -10,14 +10,17 @@ import base64
 import functools
 import hashlib
 import json
-from collections.abc import Container, Iterable, Sequence
+import shlex
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from hasteward.domain.events import Gap
+from hasteward.domain.snapshots.lost_data import LostData, restore_flags
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotTags, SnapshotType, selection_of
 
-#: gap code: the backup is much smaller than usual
+#: gap code: the backup has lost most of some data that earlier backups have
 SHRUNK = "backup.shrunk"
 #: gap code: a restore or a migration was changing a database
 INCOMPLETE = "backup.incomplete"
@@ -45,7 +48,8 @@ class BackupGap:
 
     `lost` means that an earlier backup had the data. `last_without` is the id of the last backup without the
     gap, or "". If directories were added to the selection since, `last_without_paths` are the directories
-    that this older backup has.
+    that this older backup has. `losses` name the lost tables, files or databases, and `more_losses` counts
+    those that are not named.
     """
 
     id: str
@@ -59,6 +63,40 @@ class BackupGap:
     last_without: str = ""
     last_without_time: datetime | None = None
     last_without_paths: tuple[str, ...] = ()
+    losses: tuple[LostData, ...] = ()
+    more_losses: int = 0
+
+    @property
+    def needed_backups(self) -> set[str]:
+        """The ids of the backups that have what the gap lacks."""
+        return {self.last_without, *(loss.snapshot for loss in self.losses)} - {""}
+
+    @property
+    def restores(self) -> list[str]:
+        """The flags of each ``hasteward restore`` that is needed to bring back lost data, in order."""
+        if self.code != SHRUNK or not self.last_without:
+            return []
+        paths = [word for path in self.last_without_paths for word in ("--path", path)]
+        if narrow := restore_flags(self.losses, self.more_losses, paths):
+            return narrow
+        if self.subject:
+            paths = ["--path" if self.subject.startswith("/") else "--database", self.subject]
+        return [shlex.join(["--snapshot", self.last_without[:8], *paths])]
+
+
+class StoredLoss(NamedTuple):
+    """A `LostData` as it is stored in a gap. It names its backup by the `run`, which a copy keeps."""
+
+    kind: str
+    container: str
+    name: str
+    before: int
+    after: int | None
+    run: str
+
+    def shown(self, snapshot_id: str) -> LostData:
+        """Return the loss for the user, who can restore it from the backup with this id."""
+        return LostData(self.kind, self.container, self.name, self.before, self.after, snapshot_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,13 +120,25 @@ class StoredGap:
     good_run: str = ""
     good_time: int = 0
     usual: int = 0
+    losses: tuple[StoredLoss, ...] = ()
+    more_losses: int = 0
 
-    def shown(self, accepted: Container[str], good: Snapshot | None, selection: str = "") -> BackupGap:
+    def shown(
+        self,
+        accepted: Container[str],
+        good: Snapshot | None,
+        selection: str = "",
+        of_run: Callable[[str], Snapshot | None] = lambda _run: None,
+    ) -> BackupGap:
         """Return the gap as it is shown to the user, with its acceptance and the last backup without it.
 
         `accepted` holds the ids of accepted gaps. `good` is the last backup without the gap, if it exists.
-        `selection` is the `selection` tag of the backup with the gap.
+        `selection` is the `selection` tag of the backup with the gap. `of_run` finds the backup of each loss.
         """
+        holders = [of_run(loss.run) or good for loss in self.losses]
+        losses = (
+            loss.shown(holder.id if holder else "") for loss, holder in zip(self.losses, holders, strict=True)
+        )
         since = datetime.fromtimestamp(self.since, UTC)
         gap = BackupGap(
             id=self.id,
@@ -99,6 +149,8 @@ class StoredGap:
             hint=self.hint,
             lost=self.lost,
             accepted=self.id in accepted,
+            losses=tuple(losses),
+            more_losses=self.more_losses,
         )
         if good is None:
             return gap
@@ -159,7 +211,7 @@ def stored_gaps(manifest: Snapshot) -> tuple[StoredGap, ...]:
         return ()
     try:
         return _decode_tag(tags.gaps)
-    except (ValueError, TypeError):
+    except (ValueError, TypeError, AttributeError):
         unreadable = Gap(NOT_COMPARED, "the record of the backup's gaps cannot be read")
         return (new_gap(unreadable, tags, manifest.time),)
 
@@ -173,6 +225,7 @@ def _decode_tag(tag: str) -> tuple[StoredGap, ...]:
     gaps = []
     for row in json.loads(base64.b64decode(tag)):
         known_fields = {name: row[name] for name in row if name in StoredGap.__slots__}
+        known_fields["losses"] = tuple(StoredLoss(*loss) for loss in row.get("losses", ()))
         gaps.append(StoredGap(**known_fields))
     return tuple(gaps)
 

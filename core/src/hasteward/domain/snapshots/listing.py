@@ -27,7 +27,7 @@ from hasteward.domain.snapshots.gaps import (
     stored_gaps,
 )
 from hasteward.domain.snapshots.manifest import Manifest
-from hasteward.domain.snapshots.pins import Pin
+from hasteward.domain.snapshots.pins import Pin, standing_pins
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult, verdict_subject
@@ -199,7 +199,7 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
         if manifest.tags.incomplete or manifest.tags.gaps not in {"", NO_GAPS}
     }
     accepted = accepted_ids(snapshots)
-    pins = [pin for pin in map(Pin.of, snapshots) if pin and not pin.is_released(accepted)]
+    pins = list(standing_pins(snapshots, accepted).values())
     if pins:
         listing = _with_pins(listing, pins)
     if gaps_by_manifest:
@@ -288,6 +288,11 @@ class _UsableBackups:
         """Return the usable backup that `run` made at `path`, or None."""
         return self._by_path[path].get(run)
 
+    def snapshot_of(self, path: str, run: str) -> Snapshot | None:
+        """Return the snapshot of the backup that `of_run` finds."""
+        entry = self.of_run(path, run)
+        return entry.snapshot if entry else None
+
     def until(self, timestamp: float, *, path: str, identity: str, selection: str) -> Iterator[SnapshotEntry]:
         """Yield the usable backups of one series that were made at or before `timestamp`, newest first."""
         for entry in self._by_path[path].values():
@@ -338,7 +343,9 @@ def _with_gaps(
             if all(other.key != gap.key for other in gaps_by_manifest.get(entry.manifest_id, ()))
         )
         good = usable.of_run(path, gap.good_run) or next(earlier_without_gap, None)
-        return gap.shown(accepted, good.snapshot if good else None, selection)
+        return gap.shown(
+            accepted, good.snapshot if good else None, selection, functools.partial(usable.snapshot_of, path)
+        )
 
     def attach_gaps(entry: SnapshotEntry) -> SnapshotEntry:
         tags = entry.snapshot.tags

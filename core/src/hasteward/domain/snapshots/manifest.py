@@ -12,6 +12,8 @@ from hasteward.domain.snapshots.tags import SnapshotType, exclusions
 SCHEMA = 1
 #: limit for the parts of all sections together, because a manifest is read into memory
 MAX_PARTS = 20_000
+#: A larger manifest cannot be read back.
+MAX_BYTES = 16 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +63,8 @@ class Manifest:
 
     `configuration` is the host's configuration, with null for each withheld value: its `file`, the names of
     the tables that were used (`repository`, `table`), and the settings of a cluster that has no table
-    (`cluster`). `file_sizes` are as in `DumpProof`.
+    (`cluster`). `file_sizes` are as in `DumpProof`. `history` is what the series has shown about lost data
+    up to this backup, in a private form; it is None if the backup was not compared with its predecessor.
     """
 
     run: str
@@ -87,6 +90,7 @@ class Manifest:
     tree: str = ""
     configuration: Mapping[str, Any] | None = field(default=None, repr=False)
     file_sizes: Mapping[str, int] = field(default_factory=dict, repr=False)
+    history: Mapping[str, list[Any]] | None = field(default=None, repr=False)
 
     @property
     def dated(self) -> str:

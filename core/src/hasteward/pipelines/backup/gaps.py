@@ -8,11 +8,12 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from hasteward.domain.backups.contents import backup_contains, databases_in
+from hasteward.domain.backups.loss_history import History, encode_history
 from hasteward.domain.backups.size_check import has_shrunk
-from hasteward.domain.backups.sizes import TOTAL, sizes_of
+from hasteward.domain.backups.sizes import sizes_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event, Gap, Warned
@@ -30,13 +31,14 @@ from hasteward.domain.snapshots.gaps import (
     new_gap,
 )
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType
+from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, LostData, describe_losses
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.tags import selection_of
 from hasteward.domain.units import counted, some_of
-from hasteward.pipelines.backup.pins import pins_for_closed_gaps, pins_for_losses, record_pin
+from hasteward.pipelines.backup.loss_check import LossCheck
+from hasteward.pipelines.backup.pins import pins_for_closed_gaps, record_pin
 from hasteward.pipelines.backup.previous_backups import EarlierBackups
-from hasteward.pipelines.backup.size_check import SizeCheck
 from hasteward.pipelines.snapshots.manifests import ManifestCache, ManifestReader
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.context import EngineContext, RestoreSource
@@ -74,7 +76,7 @@ class BackupComparison:
     """The comparison of a new backup with the earlier backups.
 
     During the dump it is the engine's reporter, and collects the gaps. Afterwards `conclude` sets the
-    results: `stored`, `gaps`, `dropped` and `baseline`.
+    results: `stored`, `gaps`, `dropped`, `losses`, `recurring_losses`, `history` and `baseline`.
     """
 
     def __init__(
@@ -109,6 +111,11 @@ class BackupComparison:
         self.gaps: tuple[BackupGap, ...] = ()
         #: the databases that were dropped since the last backup
         self.dropped: tuple[str, ...] = ()
+        #: the lost tables that no gap names, and those of which that is known to happen regularly
+        self.losses: tuple[LostData, ...] = ()
+        self.recurring_losses: tuple[LostData, ...] = ()
+        #: `Manifest.history` of the new backup
+        self.history: dict[str, list[Any]] | None = None
         #: a fingerprint of the new backup, which the caller may pass to the next one as `Baseline.last`
         self.baseline = ""
 
@@ -213,40 +220,40 @@ class BackupComparison:
         self.baseline = digest(sizes.fingerprint, *sorted(databases or ()), *branch_names)
         is_usual = known.usual_size is not None and not has_shrunk(manifest.size, known.usual_size)
         if is_usual and known.last in {"", self.baseline} and not self._reported:
+            # Only a backup with an uneventful history hands out its fingerprint.
+            self.history = encode_history(History()) if known.last else None
             return
         earlier = self._earlier
-        existing = None
-        if databases is not None:
+        if databases is not None and self._tags.type == SnapshotType.BACKUP:
             existing = databases | {gap.database for gap in self._reported.values()}
-            if self._tags.type == SnapshotType.BACKUP:
-                self.dropped = tuple(sorted(earlier.expected() - existing))
-        check = SizeCheck(
-            earlier,
-            sizes,
-            is_tree=bool(manifest.tree),
-            existing=existing,
-            explained={*selection_of(incomplete), *self._paths_with_new_gap(sizes.paths)},
-            may_shrink=(*known.may_shrink, *may_shrink),
-        )
-        size_gaps = check.gaps()
-        reported_gaps = list(self._gaps_with_history(databases))
-        self.stored = size_gaps + self._limit_gaps(reported_gaps)
+            self.dropped = tuple(sorted(earlier.expected() - existing))
+        explained = {*selection_of(incomplete), *self._paths_with_new_gap(sizes.paths)}
+        explained.update(gap.subject for gap in self._reported.values() if gap.missing and gap.database)
+        reported_gaps = self._limit_gaps(list(self._gaps_with_history(databases)))
+        check = LossCheck(earlier, manifest, explained=explained, may_shrink=(*known.may_shrink, *may_shrink))
+        findings = check.findings(reported_gaps)
+        self.stored = [*findings.gaps, *reported_gaps]
+        self.losses = findings.losses
+        self.recurring_losses = findings.recurring
+        if self.listed is not None and not self._tags.reason:
+            self.history = encode_history(findings.history)
         if self._tags.type == SnapshotType.BACKUP:
-            self._pins += pins_for_losses(earlier, sizes, self.stored)
+            self._pins += findings.pins
             self._pins += pins_for_closed_gaps(earlier, self.stored)
         by_run = {entry.snapshot.tags.run: entry.snapshot for entry in earlier.named if not entry.damaged}
         self.gaps = tuple(
-            gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection) for gap in self.stored
+            gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection, by_run.get)
+            for gap in self.stored
         )
         if earlier.fork:
             self.gaps += earlier.fork.gaps
-        if self.gaps:
+        if self.gaps or not findings.history.is_uneventful(self._tags.run):
             self.baseline = "gaps"  # Matches no fingerprint, so the next backup is compared too.
 
     def _paths_with_new_gap(self, paths: Collection[str]) -> set[str]:
         """Return the paths in which the engine has just found data to be missing.
 
-        The size check skips these paths, because one alert for a loss is enough.
+        The check for losses skips these paths, because one alert for a loss is enough.
         """
         lasting = self._earlier.open_gaps()
         new = [
@@ -267,7 +274,10 @@ class BackupComparison:
     @property
     def shrunk_from(self) -> int | None:
         """The usual size if the whole backup has collapsed, otherwise None."""
-        return next((gap.usual for gap in self.stored if gap.usual and gap.subject == TOTAL), None)
+        return next((gap.usual for gap in self.stored if self._has_collapsed(gap)), None)
+
+    def _has_collapsed(self, gap: StoredGap) -> bool:
+        return gap.code == SHRUNK and not gap.subject and has_shrunk(self._size, gap.usual)
 
     def finish(self) -> None:
         """After the backup is saved, warn of dropped and shrunk data, and record newly accepted gaps."""
@@ -278,8 +288,12 @@ class BackupComparison:
             text = f"the backup has {self._size} bytes, but {self.shrunk_from} are usual"
             self.emit(Warned("backup.shrunk", text))
         for gap in self.stored:
-            if gap.code == SHRUNK and gap.subject != TOTAL:
+            if gap.code == SHRUNK and not self._has_collapsed(gap):
                 self.emit(Warned(SHRUNK, gap.text))
+        if self.losses:
+            named = self.losses[:NAMED_LOSSES]
+            text = describe_losses(named, len(self.losses) - len(named))
+            self.emit(Warned("backup.lost_table", f"since the last backup, {text}"))
         if self.seen:
             self._record_accepted_gaps()
 

@@ -2,28 +2,39 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
 
 from hasteward.domain.backups.history import last_compared, was_compared
+from hasteward.domain.backups.loss_history import History
+from hasteward.domain.backups.losses import TABLE_KINDS, Comparison, Loss, without_trivial
 from hasteward.domain.backups.size_check import NOISE_BYTES
-from hasteward.domain.backups.sizes import TOTAL, SizeLoss, Sizes, losses
-from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, truncate_text
-from hasteward.domain.snapshots.listing import SnapshotTags, SnapshotType
-from hasteward.domain.snapshots.pins import Pin
+from hasteward.domain.backups.successors import family_of
+from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, digest, truncate_text
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType
+from hasteward.domain.snapshots.lost_data import DataKind, LostData
+from hasteward.domain.snapshots.pins import Pin, PinnedPart
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.previous_backups import MAX_MANIFEST_ATTEMPTS, EarlierBackups
 from hasteward.ports.repository import Repository
 
 #: the maximum length of a pin's reason, in bytes
 _MAX_REASON_BYTES = 200
+#: A pin for more parts than this names none, and so lasts for its whole period. Every listing reads its tag.
+_MAX_PINNED_PARTS = 300
 
 
-def pins_for_losses(earlier: EarlierBackups, sizes: Sizes, gaps: Sequence[StoredGap]) -> Iterator[Pin]:
-    """Yield a pin for the previous backup of the series if the new backup has, or may have, lost data.
+def pins_for_losses(
+    earlier: EarlierBackups,
+    compare: Callable[[SnapshotEntry], Comparison],
+    history: History,
+    gaps: Sequence[StoredGap],
+) -> Iterator[Pin]:
+    """Yield a pin for each backup of the series that has data which the new backup has, or may have, lost.
 
-    A pin keeps a prune from removing the backup. `sizes` and `gaps` describe the new backup. A backup whose
-    manifest cannot be read is pinned to be safe, and the backup before it is compared instead.
+    A pin keeps a prune from removing the backup. `compare` compares the new backup with an earlier one, and
+    `history` and `gaps` are those of the new backup. A backup whose manifest cannot be read is pinned to be
+    safe, and the backup before it is compared instead.
     """
     intact = [entry for entry in earlier.whole_series if not entry.damaged]
     unread = 0
@@ -35,58 +46,112 @@ def pins_for_losses(earlier: EarlierBackups, sizes: Sizes, gaps: Sequence[Stored
             if unread == MAX_MANIFEST_ATTEMPTS:
                 return
             continue
-        if lost := losses(earlier.sizes(entry), sizes):
-            reason = truncate_text(lost[0].text.replace("\n", " "), _MAX_REASON_BYTES)
-            if len(lost) > 1:
-                reason += f" (and {len(lost) - 1} more)"
-            new_gaps = [gap for gap in gaps if gap.good_run == backup.tags.run]
-            yield Pin.on(backup, earlier.time, reason, _ids_of_reporting_gaps(lost, new_gaps))
-        elif _may_hide_a_loss(earlier.sizes(entry), sizes):
+        comparison = compare(entry)
+        if not comparison.is_trivial:
+            yield from _pins_for(comparison, entry, earlier, history, gaps)
+        elif _may_hide_a_loss(comparison):
             yield Pin.on(backup, earlier.time, "files have gone, and its folders could not be compared")
-        # Go further back only if this backup was never compared with its own predecessor: it may have
-        # lost data itself without pinning anything.
-        if was_compared(entry):
+        # Go further back if this backup was never compared with its own predecessor, as it may have lost data
+        # without pinning anything. An escrow has not carried the history on.
+        if was_compared(entry) and not backup.tags.reason:
             return
 
 
-def _may_hide_a_loss(before: Sizes, after: Sizes) -> bool:
+def _pins_for(
+    comparison: Comparison,
+    compared: SnapshotEntry,
+    earlier: EarlierBackups,
+    history: History,
+    gaps: Sequence[StoredGap],
+) -> Iterator[Pin]:
+    """Yield the pins for the losses since the backup `compared`.
+
+    The losses that gaps report get a pin of their own, so that accepting these releases nothing else.
+    """
+    groups: dict[tuple[Snapshot, bool], list[Loss]] = defaultdict(list)
+    gap_ids: dict[Snapshot, set[str]] = defaultdict(set)
+    for loss in comparison.losses:
+        reporting = _ids_of_reporting_gaps(loss, history, gaps)
+        for copy in loss.copies:
+            holder = compared if copy.run == comparison.last.run else earlier.holder_of(copy)
+            backup = (holder or compared).snapshot
+            groups[backup, bool(reporting)].append(loss)
+            gap_ids[backup] |= reporting
+    for (backup, is_reported), losses in groups.items():
+        is_pinned_anyway = not is_reported and (backup, True) in groups
+        are_tables = all(loss.kind in TABLE_KINDS for loss in losses)
+        if is_pinned_anyway and are_tables and not without_trivial(losses):
+            continue
+        ids = gap_ids[backup] if is_reported else ()
+        yield Pin.on(backup, earlier.time, _reason(losses), ids, _pinned_parts(losses, backup))
+
+
+def _reason(losses: Sequence[Loss]) -> str:
+    largest = losses[0]
+    text = LostData(largest.kind, *largest.part, largest.best.size, largest.after).text
+    reason = truncate_text(text.replace("\n", " "), _MAX_REASON_BYTES)
+    if largest.recurs:
+        reason += ", as happens regularly"
+    others = {loss.part for loss in losses} - {largest.part}
+    if largest.after is None:  # The tables of a dropped database are no further losses.
+        others = {part for part in others if part.owner != largest.part}
+    return f"{reason} (and {len(others)} more)" if others else reason
+
+
+def _pinned_parts(losses: Sequence[Loss], backup: Snapshot) -> list[PinnedPart]:
+    """Return the parts for which `backup` is kept. The members of a rotation count as one part."""
+    sizes: Counter[str] = Counter()
+    recurring = set()
+    for loss in without_trivial(losses) or losses:
+        key = digest(*(family_of(loss.part) if loss.is_replaced else loss.part))[:8]
+        sizes[key] += loss.copies[0].size
+        # If a loss keeps two backups, the second must not displace the first.
+        is_second_copy = any(copy.run == backup.tags.run for copy in loss.copies[1:])
+        if loss.recurs and not is_second_copy:
+            recurring.add(key)
+    if len(sizes) > _MAX_PINNED_PARTS:
+        return []
+    return [PinnedPart(key, size, recurs=key in recurring) for key, size in sizes.items()]
+
+
+def _may_hide_a_loss(comparison: Comparison) -> bool:
     """Return whether a backed-up path has shrunk, and it cannot be told which of its folders have.
 
-    A whole folder may then be gone unnoticed. The sizes inside a path (`entries`) are unknown in a backup of
-    an older release, for example.
+    A whole folder may then be gone unnoticed. The sizes inside a path are unknown in a backup of an older
+    release, for example.
     """
-    if before.entries is not None and after.entries is not None:
-        return False
-    return any(length - after.paths.get(path, 0) > NOISE_BYTES for path, length in before.paths.items())
+    before, after = comparison.before, comparison.after
+    for path in before.containers:
+        is_opaque = before.kind(path) is DataKind.PATH and not comparison.has_members(path)
+        if is_opaque and before.size(path) - after.size(path) > NOISE_BYTES:
+            return True
+    return False
 
 
-def _ids_of_reporting_gaps(lost: Sequence[SizeLoss], gaps: Sequence[StoredGap]) -> set[str]:
-    """Return the ids of the gaps that report these losses, so that accepting the gaps can release the pin.
-
-    The result is empty if any loss has no gap that could be accepted.
-    """
-    ids: set[str] = set()
-    for loss in lost:
-        reporting = {gap.id for gap in gaps if _reports_loss(gap, loss)}
-        if not reporting:
-            return set()
-        ids |= reporting
+def _ids_of_reporting_gaps(loss: Loss, history: History, gaps: Sequence[StoredGap]) -> set[str]:
+    """Return the ids of the gaps that report a loss, so that accepting the gaps can release its pin."""
+    missing = history.missing.get(loss.part)
+    runs = {copy.run for copy in loss.copies}
+    ids = set()
+    for gap in gaps:
+        if gap.code == SHRUNK:
+            is_reporting = missing is not None and missing.gap == gap.key and missing.copy == loss.best
+        else:
+            is_reporting = gap.good_run in runs and _covers(gap, loss)
+        if is_reporting:
+            ids.add(gap.id)
     return ids
 
 
-def _reports_loss(gap: StoredGap, loss: SizeLoss) -> bool:
-    """Return whether the gap covers this loss of size.
-
-    It does if it is about the whole backup, the same database, or a path that contains or is inside the
-    shrunk path.
-    """
-    if gap.code == SHRUNK and gap.subject == TOTAL:
-        return True
-    if loss.is_database:
-        return gap.subject == loss.name or (gap.lost and gap.database == loss.name)
-    if not gap.subject or not (gap.lost or gap.code == SHRUNK or gap.subject == loss.name):
+def _covers(gap: StoredGap, loss: Loss) -> bool:
+    """Return whether an engine's gap is about the same database, or a path around or inside the lost one."""
+    container, member = loss.part
+    if loss.kind not in {DataKind.PATH, DataKind.FILE}:
+        return bool(container) and (gap.subject == container or (gap.lost and gap.database == container))
+    path = member or container
+    if not gap.subject or not (gap.lost or gap.subject == path):
         return False
-    outer, inner = sorted((f"{gap.subject}/", f"{loss.name}/"), key=len)
+    outer, inner = sorted((f"{gap.subject}/", f"{path}/"), key=len)
     return inner.startswith(outer)
 
 
@@ -104,7 +169,8 @@ def pins_for_closed_gaps(earlier: EarlierBackups, gaps: Sequence[StoredGap]) -> 
     for stored, gap in zip(earlier.gaps(last), last.gaps, strict=True):
         is_open = (stored.key, stored.good_run) in still_open
         if not is_open and gap.id not in earlier.accepted:
-            closed[gap.last_without].append(gap.id)
+            for snapshot_id in gap.needed_backups:
+                closed[snapshot_id].append(gap.id)
     for entry in earlier.named:
         if ids := closed.get(entry.snapshot.id):
             yield Pin.on(entry.snapshot, earlier.time, f"gap {some_of(ids)} has closed", ids)

@@ -32,6 +32,7 @@ from hasteward.domain.snapshots.listing import (
     data_path,
     entries,
 )
+from hasteward.domain.snapshots.lost_data import LostData
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import NO_DATA, text_tag
@@ -85,6 +86,7 @@ class BackupResult:
     Sizes are in bytes; `added` is the new data before compression, `stored` after it. `shrunk_from` is the
     usual size if this dump is much smaller, otherwise None. `incomplete` names databases, as in `Snapshot`.
     Of these, the databases in `left_out` could not be dumped at all, and those in `changing` may lack rows.
+    `losses` are the lost tables that no gap names, except for the `recurring_losses`.
     """
 
     snapshot: str
@@ -104,6 +106,8 @@ class BackupResult:
     dropped: tuple[str, ...] = ()
     baseline: str = ""
     stored: int | None = None
+    losses: tuple[LostData, ...] = ()
+    recurring_losses: tuple[LostData, ...] = ()
 
 
 def dry_run_result(*, path: str = "", member: str = "") -> BackupResult:
@@ -337,6 +341,8 @@ def save_proven(
         gaps=comparison.gaps,
         dropped=comparison.dropped,
         baseline=comparison.baseline,
+        losses=comparison.losses,
+        recurring_losses=comparison.recurring_losses,
     )
 
 

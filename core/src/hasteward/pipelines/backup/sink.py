@@ -10,7 +10,6 @@ from typing import Any, cast
 
 from hasteward import __version__
 from hasteward.domain.backups.contents import databases_in
-from hasteward.domain.backups.sizes import with_largest_entries
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, Warned
 from hasteward.domain.snapshots.gaps import NO_GAPS, gaps_tag
@@ -28,7 +27,7 @@ from hasteward.domain.snapshots.order import IN_ORDER, follows_tag
 from hasteward.domain.snapshots.tags import TREE_PROOF, selection_of, selection_tag
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import BackupComparison, Baseline
-from hasteward.pipelines.snapshots.manifests import encode_manifest
+from hasteward.pipelines.snapshots.manifests import encode_manifest, fitting_manifest
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.repository import Repository, Saved, SaveStream
 from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
@@ -314,7 +313,7 @@ class SnapshotSink:
 
     def _save_manifest(self, manifest: Manifest) -> Saved:
         """Commit the manifest snapshot, and cache the manifest for the size check of the next backup."""
-        manifest = with_largest_entries(manifest)
+        manifest = fitting_manifest(replace(manifest, history=self.comparison.history))
         stream = self._open_manifest()
         stream.write(encode_manifest(replace(manifest, configuration=self.configuration)))
         stream.end()

@@ -5,17 +5,23 @@ from __future__ import annotations
 import functools
 import json
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
+from hasteward.domain.backups.sizes import with_largest_entries, with_largest_tables
 from hasteward.domain.capability import DumpLayout
 from hasteward.domain.errors import HastewardError, Refused, Unproven
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, manifest_path
-from hasteward.domain.snapshots.manifest import SCHEMA, Manifest, covers
+from hasteward.domain.snapshots.manifest import MAX_BYTES, SCHEMA, Manifest, covers
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
     from pydantic import TypeAdapter
+
+#: the numbers of tables, and of rows in each list of the history, that are tried if a manifest is too large
+_SMALLER_COUNTS = (100_000, 50_000, 20_000, 5000, 1000, 0)
+#: the room that a manifest leaves for the host's configuration
+_CONFIGURATION_BYTES = 1024 * 1024
 
 
 class ManifestCache(Protocol):
@@ -64,13 +70,31 @@ class ManifestReader:
 
 def encode_manifest(manifest: Manifest) -> bytes:
     """Return the manifest as JSON with sorted keys, without the optional fields that are not set."""
-    document: dict[str, Any] = json.loads(json.dumps(asdict(manifest), sort_keys=True))
+    document: dict[str, Any] = json.loads(json.dumps(manifest, default=_fields_of, sort_keys=True))
     del document["configuration"]
+    if manifest.history is None:
+        del document["history"]
     if not manifest.file_sizes:
         del document["file_sizes"]
     if manifest.configuration is not None:
         document["configuration"] = manifest.configuration  # not sorted: jobs run in their order
     return json.dumps(document, indent=1).encode() + b"\n"
+
+
+def _fields_of(value: Any) -> dict[str, Any]:
+    """Return the fields of a dataclass. `asdict` would copy them all, which is slow for a large catalog."""
+    return {field.name: getattr(value, field.name) for field in fields(value)}
+
+
+def fitting_manifest(manifest: Manifest) -> Manifest:
+    """Return the manifest, without the sizes of its smallest parts if it could not be read back with them."""
+    fitting = with_largest_entries(manifest)
+    for count in _SMALLER_COUNTS:
+        if len(encode_manifest(fitting)) <= MAX_BYTES - _CONFIGURATION_BYTES:
+            break
+        history = fitting.history and {name: rows[:count] for name, rows in fitting.history.items()}
+        fitting = replace(with_largest_tables(fitting, count), history=history)
+    return fitting
 
 
 @functools.cache

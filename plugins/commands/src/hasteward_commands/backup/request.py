@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import permissions
 from hasteward.app.output.document import Result
-from hasteward.app.output.gaps import GapData, gap_facts, gaps_data
+from hasteward.app.output.gaps import GapData, LossData, gap_facts, gaps_data, losses_data
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.state import StateFile
@@ -18,8 +18,9 @@ from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
-from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK
+from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import size, some_of
 from hasteward.kit.scratch.cleanup import remove_abandoned_folders
@@ -31,6 +32,9 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+
+#: how much of a Job's termination message the names of lost tables may take
+_MAX_SUMMARY_BYTES = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +63,9 @@ class BackupData(Result):
 
     One of the `gaps` that is `lost` gives exit status 5 too; an accepted gap never does. `dropped` are the
     databases that have gone since the last backup. `baseline` is for ``--baseline`` of the next.
+
+    `losses` are the largest tables and collections that were lost since the last backup without raising an
+    alert, and `moreLosses` counts the others. `recurringLosses` are those of which that happens regularly.
     """
 
     cluster: ClusterData
@@ -82,6 +89,9 @@ class BackupData(Result):
     dropped: tuple[str, ...] = ()
     baseline: str = ""
     stored: int | None = None
+    losses: tuple[LossData, ...] = ()
+    more_losses: int = 0
+    recurring_losses: tuple[LossData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -147,6 +157,9 @@ class BackupData(Result):
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
         optional = {"gaps": gap_facts(self.gaps), "baseline": self.baseline, "dropped": some_of(self.dropped)}
+        optional["lostTables"] = truncate_text(
+            describe_losses(self.losses, self.more_losses), _MAX_SUMMARY_BYTES
+        )
         optional["accepted"] = " ".join(gap.id for gap in self.gaps if gap.accepted)
         return {key: value for key, value in optional.items() if value} | {
             "snapshot": self.snapshot,
@@ -235,6 +248,9 @@ class BackupRequest:
             gaps=gaps_data(result.gaps),
             dropped=result.dropped,
             baseline=result.baseline,
+            losses=losses_data(result.losses[:NAMED_LOSSES]),
+            more_losses=len(result.losses[NAMED_LOSSES:]),
+            recurring_losses=losses_data(result.recurring_losses[:NAMED_LOSSES]),
             native=None,
             plan=run.recorder.plan,
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -12,6 +12,7 @@ from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
 from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK
+from hasteward.domain.snapshots.lost_data import describe_losses, restore_command, restore_flags
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -49,9 +50,22 @@ def backup(
     for gap in gaps:
         yield f"{paint.warn(f'Gap {gap.id}')}: {gap.text}"
         yield from gap_advice(gap, flags(data.cluster))
+    yield from _lost_table_lines(data, paint)
     for error in data.incomplete_errors():
         yield f"{paint.bad('error')}: {error.message}"
         yield from indented_hint(error.hint)
+
+
+def _lost_table_lines(data: BackupData, paint: Paint) -> Iterator[str]:
+    """Yield the lost tables that raise no alert, with their restores, and those that are lost regularly."""
+    if data.losses:
+        text = describe_losses(data.losses, data.more_losses)
+        yield f"{paint.warn('Lost')} since the last backup: {text}"
+        yield "  hint: if that was not intended, an earlier backup has the rows"
+        for restore in restore_flags(data.losses, data.more_losses):
+            yield f"  next: {restore_command(flags(data.cluster), restore)}"
+    if data.recurring_losses:
+        yield f"{paint.dim('As happens regularly')}: {describe_losses(data.recurring_losses)}"
 
 
 def has_no_open_gap(data: BackupData) -> bool:

@@ -14,7 +14,7 @@ from datetime import datetime
 
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
-from hasteward.domain.snapshots.pins import DEFAULT_DAYS, Pin
+from hasteward.domain.snapshots.pins import DEFAULT_DAYS, Pin, standing_pins
 from hasteward.domain.snapshots.verdict import verdict_subject
 
 
@@ -102,11 +102,11 @@ def _lacking_pins(
 
     A pin protects a backup from pruning. `present` holds the `_copy_key` of each snapshot in the target.
     """
-    accepted = accepted_ids(source)
+    standing = standing_pins(source, accepted_ids(source))
     pins = defaultdict(list)
     for record in source:
-        pin = Pin.of(record)
-        if pin and not pin.is_released(accepted) and _copy_key(record) not in present:
+        pin = standing.get(record.id)
+        if pin and _copy_key(record) not in present:
             pins[pin.path].append((record, pin))
     return pins
 

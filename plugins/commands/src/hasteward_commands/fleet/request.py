@@ -15,11 +15,13 @@ from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
 from hasteward.app.storage.contents import AT_ONCE, RepositoryContents, contents_of
 from hasteward.app.threads import map_in_threads
+from hasteward.domain.backups.history import kept_after_losses
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.scheduling.evidence import Damaged, Evidence, Fact, Obstacle, Scheduled
 from hasteward_commands.fleet import rules
@@ -60,7 +62,7 @@ class Fleet:
     `repositories` are keyed by name; the value is an error if the repository's settings are invalid. `tables`
     are the names of clusters in the configuration file, and `expected` the clusters that must have a backup.
     An empty `engine`, `namespace` or `name` matches all. For `max_age` and `copied_every`, see
-    `rules.assess_backups`.
+    `rules.assess_backups`. Pins last for `pin_days`.
     """
 
     repositories: Mapping[str, RepositoryRequest | HastewardError]
@@ -71,6 +73,7 @@ class Fleet:
     max_age: str = ""
     copied_every: timedelta = rules.WEEKLY
     name: str = ""
+    pin_days: int = DEFAULT_DAYS
 
     def read(self, run: Execution) -> FleetData:
         """Read and summarize all repositories. An unreadable repository does not stop the others."""
@@ -165,6 +168,7 @@ class Fleet:
             due=worst.due,
             last_verified=next((entry.snapshot.time for entry in good if entry.verified), None),
             backups=len(proven),
+            kept_after_loss=len(kept_after_losses(proven, self.pin_days, now)),
             days=tuple(_daily_states(proven, first_day)),
         )
         if not good:

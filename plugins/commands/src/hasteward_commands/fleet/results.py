@@ -46,7 +46,8 @@ class FleetClusterData(Result):
     `lastProven` and `lastVerified` are the times of backups that are not known to be damaged or to differ.
     `host`, `version` and `size` are those of the last proven one, and `trend` is how much its series has
     grown within `days` (0.1 is 10 %). `days` are the last 30, ending today. What is not recorded is empty or
-    null. `copied` means that the last proven one was made in another repository.
+    null. `copied` means that the last proven one was made in another repository. `keptAfterLoss` is the
+    number of backups that a prune keeps because later backups have lost some of their data.
     """
 
     cluster: ClusterData
@@ -65,6 +66,7 @@ class FleetClusterData(Result):
     backups: int = 0
     days: tuple[FleetDayData, ...] = ()
     copied: bool = False
+    kept_after_loss: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,7 @@ from hasteward.config.resolve import Origin, Settings
 from hasteward.config.tables import Table, tables
 from hasteward.domain.backups.retention_policy import SPAN
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.text import without_passwords
 from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.schedule import UTC_ZONE, Schedule
@@ -75,7 +76,19 @@ def repositories_of(
         engine=typed_engine.lower(),
         namespace=inputs.listed_namespace() if typed_namespace else "",
         max_age=max_age,
+        pin_days=_pin_days(inputs),
     )
+
+
+def _pin_days(inputs: Inputs) -> int:
+    """Return for how many days the prune jobs of the configuration file keep a backup after a loss."""
+    file = inputs.settings.file
+    default = file.values.get("keep_after_loss", DEFAULT_DAYS)
+    jobs = []
+    with suppress(InvalidInput):  # The status reports an invalid file by itself.
+        jobs = [job for job in tables(file, "jobs").values() if job.text("command", job.name) == "prune"]
+    periods = [job.values.get("keep_after_loss", default) for job in jobs] or [default]
+    return max((days for days in periods if isinstance(days, int)), default=DEFAULT_DAYS)
 
 
 def chosen_repositories(inputs: Inputs) -> dict[str, RepositoryRequest | HastewardError]:

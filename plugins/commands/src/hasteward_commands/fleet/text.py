@@ -42,6 +42,8 @@ def fleet(
     yield from _cluster_table(data, now, paint, wide=wide)
     yield from _repository_problems(data, paint)
     yield _totals_line(data)
+    if kept := sum(row.kept_after_loss for row in data.clusters):
+        yield f"{paint.dim('pinned after losses')}: {counted(kept, 'backup')}"
     late = [row for row in data.clusters if row.state == BackupState.LATE]
     if late:
         cluster = late[0].cluster

@@ -50,8 +50,8 @@ KEEP = (
     _count_setting("min_backups", "Always keep at least N proven backups of each cluster."),
     _count_setting(
         "keep_after_loss",
-        "If a database, a path, or a top-level file or directory disappears or halves in size, keep the last"
-        " backup before the loss for N days.",
+        "If a database, a table, a path, or a top-level file or directory disappears or halves in size, keep"
+        " the last backup before the loss for N days.",
     ),
 )
 _KEEP_NAMES = tuple(setting.name for setting in KEEP)

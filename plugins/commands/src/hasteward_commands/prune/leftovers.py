@@ -13,7 +13,7 @@ from hasteward.domain.snapshots.damage import open_records
 from hasteward.domain.snapshots.forks import branch_id
 from hasteward.domain.snapshots.gaps import accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotType, manifest_path
-from hasteward.domain.snapshots.pins import Pin, unexpired_pins
+from hasteward.domain.snapshots.pins import Pin, standing_pins, unexpired_pins
 
 
 def leftovers(snapshots: Sequence[Snapshot]) -> set[str]:
@@ -42,14 +42,15 @@ def spent_pins(snapshots: Sequence[Snapshot], days: Callable[[Snapshot], int], n
     """Return the ids of the pin records that can be removed.
 
     A pin protects the last backup before a loss of data from pruning. It is spent if a person has accepted
-    the loss, or if it has expired and its backup is gone. `days` returns how long pins last for the cluster
-    of a backup. A cluster without backups in `snapshots` is not being pruned, so its pins stay.
+    the loss, if the loss has recurred twice, or if it has expired and its backup is gone. `days` returns how
+    long pins last for the cluster of a backup. A cluster without backups in `snapshots` is not being pruned,
+    so its pins stay.
     """
     by_cluster: dict[str, list[Snapshot]] = defaultdict(list)
     for snapshot in snapshots:
         if snapshot.tags.type == SnapshotType.BACKUP:
             by_cluster[f"{snapshot.tags.engine}/{snapshot.cluster}"].append(snapshot)
-    accepted = accepted_ids(snapshots)
+    standing = standing_pins(snapshots, accepted_ids(snapshots))
     spent = set()
     for record in snapshots:
         pin = Pin.of(record)
@@ -59,7 +60,7 @@ def spent_pins(snapshots: Sequence[Snapshot], days: Callable[[Snapshot], int], n
         # While the backup exists, a prune with a longer period may still need the pin.
         has_backup = any(pin.names(backup) for backup in backups)
         is_needed = has_backup or unexpired_pins([pin], days(backups[0]), now)
-        if pin.is_released(accepted) or not is_needed:
+        if record.id not in standing or not is_needed:
             spent.add(record.id)
     return spent
 

@@ -105,6 +105,7 @@ class PruneData(Result):
     ``ENGINE/NAMESPACE/NAME``, that have backups but no active policy. `policies` are those in effect.
     `lockError` says why object locks were not extended (exit status 5), else it is null. `choices` are the
     ways to more space, if there is still too little. `token` is that of a dry run, for ``--confirm``.
+    `keptAfterLoss` is the number of backups that stay only because later ones have lost some of their data.
     """
 
     repository: str
@@ -117,6 +118,7 @@ class PruneData(Result):
     lock_error: ErrorData | None = None
     choices: tuple[str, ...] = ()
     token: str = ""
+    kept_after_loss: int = 0
 
     @property
     def status(self) -> ExitCode:
@@ -297,6 +299,7 @@ class PruneRequest:
             policies=self._describe_policies(retentions, backups),
             lock_error=lock_error,
             token=plan.token if run.dry_run else "",
+            kept_after_loss=sum(decision.after_loss for decision in decisions),
         )
 
     def _raised_retentions(self, run: Execution, backups: Sequence[SnapshotEntry]) -> Retentions | None:

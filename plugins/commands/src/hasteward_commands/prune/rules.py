@@ -16,7 +16,7 @@ have one. These rules are different:
 - So does a backup from after a fork: no branch displaces another, until a person gives that one up.
 - The newest proven and the newest verified backup of a series are always kept.
 - So is the last backup without a gap, while the gap is open.
-- A pinned backup is kept until the period after the loss has passed.
+- A pinned backup is kept until the period after the loss has passed, or the loss has recurred twice.
 - A backup belongs to the day that it was made on in the time zone that it records.
 - A recovered snapshot is not counted. It is kept until it expires.
 """
@@ -60,6 +60,8 @@ class PruneDecision:
     entries: tuple[SnapshotEntry, ...]
     kept: bool
     reasons: tuple[str, ...]
+    #: whether only a pin or an open gap keeps them
+    after_loss: bool = False
 
 
 class _Branch(NamedTuple):
@@ -177,7 +179,7 @@ def _keep_if_needed(decision: PruneDecision, needed: dict[str, str]) -> PruneDec
     if not reasons:
         return decision
     earlier_reasons = decision.reasons if decision.kept else ()
-    return replace(decision, kept=True, reasons=(*earlier_reasons, *reasons))
+    return replace(decision, kept=True, reasons=(*earlier_reasons, *reasons), after_loss=not decision.kept)
 
 
 def _group_into_jobs(backups: Sequence[SnapshotEntry], now: datetime) -> Iterator[_BackupJob]:

@@ -44,6 +44,8 @@ def _totals(data: PruneData, paint: Paint, command: str) -> Iterable[str]:
     """Yield how many snapshots are removed and kept and, after a dry run, the command that confirms it."""
     verb = "stays" if len(data.kept) == 1 else "stay"
     staying = f"{len(data.kept)} {verb}"
+    if data.kept_after_loss:
+        staying += f" ({data.kept_after_loss} only pinned after losses)"
     if not data.dry_run:
         yield f"{paint.good('Pruned')}: {len(data.removed)} removed, {staying}"
         return

@@ -16,6 +16,7 @@ from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.tags import text_tag
+from hasteward.domain.units import counted
 from hasteward.plugins import Plugins
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
@@ -23,6 +24,7 @@ from hasteward_commands.fleet.results import FleetClusterData
 from hasteward_commands.fleet.settings import repositories_of, stall_seconds
 from hasteward_commands.repositories.command import configured_repositories
 from hasteward_commands.status.point_in_time import recovery_of_named
+from hasteward_commands.status.reasons import NoteData
 from hasteward_commands.status.results import ClusterStatusData
 from hasteward_commands.verify.archive_failures import failure_on_machine
 
@@ -128,6 +130,14 @@ class LocalMachine:
         proven = [summary.last_proven for summary in summaries if summary.last_proven]
         verified = [summary.last_verified for summary in summaries if summary.last_verified]
         return replace(row, last_backup=max(proven, default=None), last_verified=max(verified, default=None))
+
+    def pin_notes(self, cluster: ClusterData) -> Iterator[NoteData]:
+        """Yield a note for each repository that keeps backups of the cluster because data was lost since."""
+        for summary in self._summaries.get(cluster, ()):
+            if summary.kept_after_loss:
+                text = f"prune keeps {counted(summary.kept_after_loss, 'backup')} in {summary.repository}"
+                hint = "`hasteward prune --dry-run` shows which data they have, and how long they are kept"
+                yield NoteData(cluster, "backup.pinned", "pinned after losses", text, hint)
 
     def explain(self, error: HastewardError) -> None:
         """Change the `error` "no kubeconfig" into "no cluster found", if the user has not asked for

@@ -333,8 +333,10 @@ def _complete_status(
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
         evidence.append(Evidence(cluster, tuple(facts)))
         rows.append(replace(row, policy=row.policy or scheduled.get(cluster)))
+    notes = list(notes_of(evidence))
     if machine:
         rows = [machine.with_last_backup(row) for row in rows]
+        notes += [note for row in rows for note in machine.pin_notes(row.cluster)]
     evidence += [_unlisted_evidence(engine) for engine in data.unlisted if engine.asked]
     rows.sort(key=lambda row: (row.cluster.namespace, row.cluster.name, row.cluster.engine))
     return replace(
@@ -342,7 +344,7 @@ def _complete_status(
         clusters=tuple(rows),
         reasons=reasons_of(evidence, data.time),
         uncovered=_uncovered_rows(evidence, scheduled),
-        notes=notes_of(evidence),
+        notes=tuple(notes),
     )
 
 

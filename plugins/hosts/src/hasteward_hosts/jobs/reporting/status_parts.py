@@ -8,8 +8,9 @@ from __future__ import annotations
 import zlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
-from hasteward.app.observing.notifications import notice_part, reason_part
+from hasteward.app.observing.notifications import notice_part, reason_part, with_completed_commands
 from hasteward.app.observing.run_parts import damage_key, gap_key
 from hasteward.cli.suggestions import complete_command
 from hasteward.config.resolve import Settings
@@ -47,10 +48,11 @@ class StatusParts:
             reason.code,
             reason.message,
             summary=reason.summary,
-            next=complete_command(self._settings, reason.next),
+            next=reason.next,
             hint=reason.hint,
             last_good=reason.last_good,
         )
+        assessment = with_completed_commands(assessment, partial(complete_command, self._settings))
         part = reason_part(self._subject(reason), assessment)
         if reason.code == FULL:
             return part  # for a nearly full repository, runs use this default key too

@@ -84,9 +84,11 @@ def test_a_second_database_that_is_emptied_has_a_gap_of_its_own(site: Site) -> N
 def test_another_database_that_grows_closes_no_gap(site: Site) -> None:
     good = site.night()
     site.databases["main"] = 1
-    site.night()
+    (first,) = site.night().gaps
     site.databases["import"] = 200_000
-    assert [(gap.subject, gap.last_without) for gap in site.night().gaps] == [("main", good.snapshot)]
+    (gap,) = site.night().gaps
+    assert (gap.id, gap.restores) == (first.id, [f"--snapshot {good.snapshot[:8]} --database main"])
+    assert gap.text == "the backup has lost data; database main has shrunk from 97.7 KiB to 1 B"
 
 
 def test_the_last_good_backup_may_have_a_test_database(site: Site) -> None:

@@ -1,0 +1,172 @@
+"""Decide which losses raise an alert.
+
+This is a guess about what was intended. Retention does not depend on it; see `domain.snapshots.pins`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from functools import cached_property
+from typing import NamedTuple
+
+from hasteward.domain.backups.loss_history import Missing
+from hasteward.domain.backups.losses import TABLE_KINDS, TRIVIAL_ROWS_BYTES, Comparison
+from hasteward.domain.backups.size_check import has_collapsed, has_shrunk
+from hasteward.domain.backups.sizes import WHOLE, Part
+
+#: A database or path with fewer bytes than this raises no alert by its size.
+_SMALL_CONTAINER_BYTES = 16 * 1024
+#: A table is emptied if it has less than this share left: an application may have added rows since.
+_EMPTIED = 0.1
+
+
+class Alert(NamedTuple):
+    """The `missing` parts of the `subject`: a database, a path or the whole backup, with its `usual` size."""
+
+    subject: Part
+    usual: int
+    missing: dict[Part, Missing]
+
+
+class Alerts:
+    """The alerts that follow from a comparison. The parts for which `is_silenced` holds raise none."""
+
+    def __init__(self, comparison: Comparison, is_silenced: Callable[[Part], bool]) -> None:
+        self._comparison = comparison
+        self._is_silenced = is_silenced
+        self._known = comparison.known
+        self._before = comparison.before
+        self._after = comparison.after
+
+    def about_whole(self) -> Alert | None:
+        """Return an alert if the whole backup has less than half of its usual size."""
+        # `has_collapsed` tolerates the loss of a few bytes. A server without any data gets no tolerance.
+        is_collapse = has_shrunk if self._comparison.new.is_empty else has_collapsed
+        usual = self._steady_size(WHOLE)
+        if not self._suspects or not is_collapse(self.current_size(WHOLE), usual):
+            return None
+        return Alert(WHOLE, usual, self._suspects | self._pending)
+
+    def about_containers(self, *, by_size: bool) -> list[Alert]:
+        """Return an alert for each database or path that has lost most of its data, the largest first.
+
+        Without `by_size`, only tables raise an alert. A dropped database raises none, as that is ordinary.
+        """
+        missing: dict[Part, dict[Part, Missing]] = defaultdict(dict)
+        for part, loss in (self._suspects | self._pending).items():
+            missing[part.owner][part] = loss
+        alerts = []
+        for container in {part.owner for part in self._suspects} & set(self._after.containers):
+            usual = self._steady_size(container)
+            has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(self.current_size(container), usual)
+            if (by_size and has_halved) or self._has_lost_tables(container, missing[container]):
+                alerts.append(Alert(container, usual, missing[container]))
+        return sorted(alerts, key=lambda alert: (-alert.usual, alert.subject))
+
+    def _has_lost_tables(self, database: Part, missing: dict[Part, Missing]) -> bool:
+        """Return whether the missing tables held most of the rows, or one that others refer to is emptied."""
+        tables = [part for part, loss in missing.items() if loss.kind in TABLE_KINDS]
+        for table in self._referenced.intersection(tables):
+            if table in self._after.of and self._after.size(table) < _EMPTIED * self._usual_of_leaves[table]:
+                return True
+        lost = sum(self._usual_of_leaves[table] - self._after.size(table) for table in tables)
+        rows = self._usual_of_members[database]
+        return lost > TRIVIAL_ROWS_BYTES and has_shrunk(rows - lost, rows)
+
+    @cached_property
+    def _referenced(self) -> set[Part]:
+        return {*self._before.referenced, *self._after.referenced}
+
+    @cached_property
+    def _suspects(self) -> dict[Part, Missing]:
+        """The new losses that are neither ordinary nor named by an open gap."""
+        missing = self._comparison.history.missing
+        parts = (loss.part for loss in self._comparison.losses if not loss.is_replaced)
+        return {
+            part: missing[part]
+            for part in parts
+            if not missing[part].gap and not self._is_ordinary(part) and not self._comes_and_goes(part)
+        }
+
+    @cached_property
+    def _pending(self) -> dict[Part, Missing]:
+        """The unreported losses of the last few backups, which may be earlier steps of the same deletion."""
+        missing = self._comparison.history.missing
+        return {
+            part: loss
+            for part, loss in missing.items()
+            if loss.is_pending and not self._is_ordinary(part) and not self._comes_and_goes(part)
+        }
+
+    def _comes_and_goes(self, part: Part) -> bool:
+        return self._known.comes_and_goes(part) and not self._comparison.new.is_empty
+
+    def _is_ordinary(self, part: Part) -> bool:
+        """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""
+        owner = part.owner
+        is_short_lived = owner in self._known.new_databases and owner not in self._after.of
+        if is_short_lived or self._is_silenced(part) or self._is_silenced(owner):
+            return True
+        # A database that was dropped and made again is judged by its tables, if they are known.
+        is_leaf = bool(part.member) or not self._comparison.has_members(part)
+        return is_leaf and self._comes_and_goes(part)
+
+    @cached_property
+    def _usual_of_leaves(self) -> Counter[Part]:
+        """The size of each leaf before it began to shrink; 0 if its shrinking is ordinary."""
+        comparison = self._comparison
+        usual = Counter({part: comparison.recent(part).size for part in comparison.leaves})
+        for part, loss in self._pending.items():
+            # A database that went in an earlier backup counts as a whole, and not by its tables too.
+            is_leaf = part.owner in self._before.of if part.member else not comparison.has_members(part)
+            if is_leaf:
+                usual[part] = max(usual[part], loss.copy.size)
+        for part in usual:
+            if self._is_ordinary(part):
+                usual[part] = 0
+        return usual
+
+    @cached_property
+    def _usual_of_members(self) -> Counter[Part]:
+        """The sum of the usual sizes of its members, for each database and path."""
+        sums: Counter[Part] = Counter()
+        for part, size in self._usual_of_leaves.items():
+            if part.member:
+                sums[part.owner] += size
+        return sums
+
+    @cached_property
+    def _usual(self) -> Counter[Part]:
+        """The usual size of each database and path and of the whole backup, without what is ordinary."""
+        before = self._before
+        usual = Counter({part: before.size(part) for part in (WHOLE, *before.containers)})
+        for part, size in self._usual_of_leaves.items():
+            for enclosing in {part.owner, WHOLE}:
+                usual[enclosing] += size - before.size(part)
+        # The rest of an ordinary database, such as its definitions, does not count either.
+        for container in filter(self._is_ordinary, before.containers):
+            usual[WHOLE] -= usual.pop(container)
+        return usual
+
+    def _steady_size(self, subject: Part) -> int:
+        """Return the usual size, or the size before a rise that may be only a short peak."""
+        rise = self._known.rises.get(subject)
+        return min(self._usual[subject], rise.size) if rise else self._usual[subject]
+
+    def current_size(self, subject: Part) -> int:
+        """Return the new size of a database, a path or the whole backup, without what is ordinary."""
+        return max(0, self._after.size(subject) - self._ordinary_bytes[subject])
+
+    @cached_property
+    def _ordinary_bytes(self) -> Counter[Part]:
+        """The bytes of the new backup that are left out, for each database and path and for the whole."""
+        ordinary: Counter[Part] = Counter()
+        for part, size in self._after.of.items():
+            # A member has to be left out of both backups, or of neither.
+            if part.member and self._comparison.has_members(part.owner) and self._is_ordinary(part):
+                ordinary[part.owner] += size
+        for container in filter(self._is_ordinary, self._after.containers):
+            ordinary[container] = self._after.size(container)
+        ordinary[WHOLE] = ordinary.total()
+        return ordinary

@@ -1,0 +1,176 @@
+"""What a series of backups has shown about its parts: recent sizes, losses, and what recurs.
+
+Each manifest carries the history on to the next backup, so that a short retention forgets nothing. Times are
+seconds since 1970.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
+
+from hasteward.domain.backups.sizes import Part
+from hasteward.domain.snapshots.lost_data import DataKind
+
+#: Losses in this many backups in a row count as one, because a backup may meet a deletion half done.
+RECENT_BACKUPS = 3
+#: the parts that each list of the history holds at most
+MAX_ROWS = 10_000
+
+
+class Copy(NamedTuple):
+    """The backup that `run` has made at `time`, which has a part with this `size`."""
+
+    size: int
+    run: str
+    time: int
+
+
+class Peak(NamedTuple):
+    """The recent size of a part that has been smaller `since` then, with the last backup that had about that.
+
+    `is_falling` says that the part shrank in the last backup too.
+    """
+
+    copy: Copy
+    since: int
+    is_falling: bool
+
+
+class Rise(NamedTuple):
+    """The `size` from which a database, a path or the backup has more than doubled `age` backups ago."""
+
+    size: int
+    age: int
+
+
+class Missing(NamedTuple):
+    """A part that was lost at the time `since`, `age` backups ago, and is not back.
+
+    `copy` is the backup from which to restore it, and `left` what the loss has left of it. `sample` is of the
+    data that went. `gap` is the key of the open gap that names the part, and `was_alerted` stays set after
+    that gap was accepted.
+    """
+
+    kind: DataKind
+    copy: Copy
+    left: int
+    since: int
+    sample: frozenset[str] = frozenset()
+    age: int = 0
+    gap: str = ""
+    was_alerted: bool = False
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether the loss is recent and unreported, so that a further loss may raise an alert for both."""
+        return self.age < RECENT_BACKUPS and not self.was_alerted
+
+
+@dataclass(frozen=True, slots=True)
+class History:
+    """The history of a series, by part. From `regrown` to `new_databases`, a value is a time.
+
+    `regrown` are the parts that have grown back by themselves since their last loss, and `recurring` those
+    that were lost again afterwards. `thinned` are the families (members of like name) that have lost a
+    member, and `arrivals` their new members that have not yet taken the place of another. `refills` are
+    the bytes that a family has lost in a clean-up, and has then gained in new members.
+    """
+
+    peaks: Mapping[Part, Peak] = field(default_factory=dict)
+    rises: Mapping[Part, Rise] = field(default_factory=dict)
+    missing: Mapping[Part, Missing] = field(default_factory=dict)
+    regrown: Mapping[Part, int] = field(default_factory=dict)
+    recurring: Mapping[Part, int] = field(default_factory=dict)
+    thinned: Mapping[Part, int] = field(default_factory=dict)
+    arrivals: Mapping[Part, int] = field(default_factory=dict)
+    new_databases: Mapping[Part, int] = field(default_factory=dict)
+    refills: Mapping[Part, int] = field(default_factory=dict)
+
+    def comes_and_goes(self, part: Part) -> bool:
+        """Return whether the part is known to shrink and to grow back, as a queue or a log does."""
+        return part in self.regrown or part in self.recurring
+
+    def is_uneventful(self, run: str) -> bool:
+        """Return whether the history says nothing that the sizes of the newest backup, by `run`, do not."""
+        has_older_peak = any(peak.copy.run != run for peak in self.peaks.values())
+        return not has_older_peak and replace(self, peaks={}) == History()
+
+    def named_by(self, gap: str) -> dict[Part, Missing]:
+        """Return the missing parts of the gap with this key."""
+        return {part: missing for part, missing in self.missing.items() if missing.gap == gap}
+
+    def with_missing(self, missing: Mapping[Part, Missing], *, gap: str) -> History:
+        """Return the history in which an alert has reported these parts, under the key `gap` if any."""
+        reported = {part: loss._replace(gap=gap, was_alerted=True) for part, loss in missing.items()}
+        return replace(self, missing={**self.missing, **reported})
+
+    def with_gaps(self, is_open: Callable[[Part, str], bool]) -> History:
+        """Return the history in which a part stays in its gap only if `is_open` holds for it and the key."""
+        missing = {
+            part: loss if is_open(part, loss.gap) else loss._replace(gap="")
+            for part, loss in self.missing.items()
+        }
+        return replace(self, missing=missing)
+
+    def without_pending(self, parts: Collection[Part]) -> History:
+        """Return the history in which the losses of these parts count towards no later alert."""
+        settled = {
+            part: self.missing[part]._replace(age=RECENT_BACKUPS) for part in self.missing.keys() & parts
+        }
+        return replace(self, missing={**self.missing, **settled})
+
+
+#: the fields of `History` that have a number for each part
+_NUMBERS = ("regrown", "recurring", "thinned", "arrivals", "new_databases", "refills")
+
+
+def encode_history(history: History) -> dict[str, list[Any]]:
+    """Return the history for a manifest. Each list has its most important rows first, so it can be cut."""
+    peaks = sorted(history.peaks.items(), key=lambda item: -item[1].copy.size)
+    missing = sorted(history.missing.items(), key=lambda item: (not item[1].gap, -item[1].copy.size))
+    lists: dict[str, list[Any]] = {
+        "peaks": [[*part, *peak.copy, peak.since, peak.is_falling] for part, peak in peaks],
+        "rises": [[*part, *rise] for part, rise in history.rises.items()],
+        "missing": [_encode_missing(part, loss) for part, loss in missing],
+    }
+    for name in _NUMBERS:
+        largest_first = sorted(getattr(history, name).items(), key=lambda item: -item[1])
+        lists[name] = [[*part, number] for part, number in largest_first]
+    return {name: rows[:MAX_ROWS] for name, rows in lists.items() if rows}
+
+
+def _encode_missing(part: Part, loss: Missing) -> list[Any]:
+    sample = " ".join(sorted(loss.sample))
+    return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, loss.age, loss.gap, loss.was_alerted]
+
+
+def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
+    """Reverse `encode_history`. Return None if a manifest has no history that this release understands."""
+    if lists is None:
+        return None
+    try:
+        peaks = {
+            Part(container, member): Peak(Copy(size, run, time), since, is_falling)
+            for container, member, size, run, time, since, is_falling in lists.get("peaks", ())
+        }
+        rises = {
+            Part(container, member): Rise(size, age)
+            for container, member, size, age in lists.get("rises", ())
+        }
+        missing = dict(map(_decode_missing, lists.get("missing", ())))
+        numbers = {
+            name: {Part(container, member): number for container, member, number in lists.get(name, ())}
+            for name in _NUMBERS
+        }
+    except (TypeError, ValueError):
+        return None
+    return History(peaks, rises, missing, **numbers)
+
+
+def _decode_missing(row: list[Any]) -> tuple[Part, Missing]:
+    container, member, kind, size, run, time, left, since, sample, age, gap, was_alerted = row
+    copy = Copy(size, run, time)
+    loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), age, gap, was_alerted)
+    return Part(container, member), loss

@@ -1,0 +1,352 @@
+"""Compare the sizes of a new backup with those before it: what was lost, and whether such a loss recurs.
+
+A part is lost if it has gone, or has less than half of its recent size. Nothing here guesses whether that was
+intended; see `loss_alerts` for that.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, Peak, Rise
+from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
+from hasteward.domain.backups.sizes import WHOLE, Part, Sizes
+from hasteward.domain.backups.successors import family_of, match_successors, renamed_tables
+from hasteward.domain.snapshots.lost_data import DataKind
+
+_DAY = 86_400
+#: for this long, a size counts as recent after the part has begun to shrink
+_PEAK_SECONDS = 14 * _DAY
+#: a database that is dropped within this time was a copy or a test
+_SHORT_LIFE_SECONDS = 14 * _DAY
+#: for this long a loss is remembered, which is enough to learn a quarterly clean-up
+_MEMORY_SECONDS = 100 * _DAY
+#: a part still has "that size" while it has this share of it
+_SAME_SIZE = 0.9
+#: A loss of up to this many bytes of rows is trivial. It is less than `NOISE_BYTES`, because rows are dense.
+TRIVIAL_ROWS_BYTES = 1024
+TABLE_KINDS = frozenset({DataKind.TABLE, DataKind.COLLECTION})
+
+
+class Backup(NamedTuple):
+    """One side of a comparison. `time` is in seconds since 1970; `is_empty` means that there was no data."""
+
+    sizes: Sizes
+    run: str
+    time: int
+    is_empty: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """A part that has less than half of its recent size left. `after` is None if it has gone.
+
+    `copies` are the backups to keep: the last that had the part at its recent size, and the previous backup
+    if most of the part went since then. `best` is the copy to restore. The loss `recurs` if the part had
+    grown back after its last loss, or `is_replaced` by a successor.
+    """
+
+    part: Part
+    kind: DataKind
+    after: int | None
+    copies: tuple[Copy, ...]
+    best: Copy
+    recurs: bool = False
+    is_replaced: bool = False
+
+    @property
+    def lost(self) -> int:
+        """The bytes that are missing."""
+        return self.copies[0].size - (self.after or 0)
+
+
+def without_trivial(losses: Sequence[Loss]) -> list[Loss]:
+    """Return the losses, which are largest first, without as many of the smallest as are trivial together."""
+    remaining = list(losses)
+    dropped: Counter[bool] = Counter()
+    while remaining:
+        dropped[remaining[-1].kind in TABLE_KINDS] += remaining[-1].lost
+        if dropped.total() > NOISE_BYTES or dropped[True] > TRIVIAL_ROWS_BYTES:
+            break
+        remaining.pop()
+    return remaining
+
+
+class Comparison:
+    """The comparison of the `new` backup with the `last`, whose history is `known`."""
+
+    def __init__(self, last: Backup, new: Backup, known: History) -> None:
+        self.last = last
+        self.new = new
+        self.known = known
+        self.before = last.sizes
+        self.after = new.sizes
+
+    @cached_property
+    def leaves(self) -> list[Part]:
+        """The parts of the last backup that are compared by themselves, and not by their members."""
+        before, after = self.before, self.after
+        members = [part for part in before.of if part.member and after.measures(part)]
+        containers = [part for part in before.containers if not self.has_members(part)]
+        return [*members, *containers] if before.containers else [WHOLE]
+
+    def has_members(self, container: Part) -> bool:
+        """Return whether the members of a database or path can be compared."""
+        name = container.container
+        return name in self.before.member_kinds and self.after.measures(Part(name, "any"))
+
+    def recent(self, part: Part) -> Copy:
+        """Return the recent size of a part, with the last backup that had it at about that size."""
+        peak = self.known.peaks.get(part)
+        return peak.copy if peak else self._last_copy(part)
+
+    def _last_copy(self, part: Part) -> Copy:
+        return Copy(self.before.size(part), self.last.run, self.last.time)
+
+    @cached_property
+    def _shrunk(self) -> list[Part]:
+        """The leaves that have less than half of their recent size, and were not just renamed."""
+        halved = [part for part in self.leaves if has_shrunk(self.after.size(part), self.recent(part).size)]
+        renamed = renamed_tables(halved, self.before, self.after)
+        return [part for part in halved if part not in renamed]
+
+    @cached_property
+    def _gone(self) -> dict[Part, int]:
+        """The sizes of the members that have gone from a database or path that still exists."""
+        gone = (part for part in self._shrunk if part.member and part not in self.after.of)
+        return {part: self.before.size(part) for part in gone if part.owner in self.after.of}
+
+    @cached_property
+    def _arrivals(self) -> dict[Part, int]:
+        """When each member was first seen that is new, and has not yet taken the place of another."""
+        arrivals = {part: time for part, time in self.known.arrivals.items() if part in self.after.of}
+        for part in self.after.of:
+            if part.member and part not in self.before.of and part not in self.known.missing:
+                arrivals[part] = self.new.time
+        return arrivals
+
+    @cached_property
+    def _successors(self) -> dict[Part, Part]:
+        return match_successors(self._gone, {part: self.after.size(part) for part in self._arrivals})
+
+    @cached_property
+    def _replaced(self) -> set[Part]:
+        """The members that have a successor, or went in a clean-up of a size that has grown back before."""
+        replaced = set(self._successors)
+        if not self.known.refills:
+            return replaced
+        families = {part: family_of(part) for part in self._gone if part not in replaced}
+        cleaned: Counter[Part] = Counter()
+        for part, family in families.items():
+            cleaned[family] += self._gone[part]
+        usual = {family for family, size in self.known.refills.items() if cleaned[family] <= 1.5 * size}
+        return replaced | {part for part, family in families.items() if family in usual}
+
+    @cached_property
+    def losses(self) -> list[Loss]:
+        """What the new backup has lost, the largest loss first.
+
+        A database, a path or the whole backup is among them if it has gone, or if the losses inside it do
+        not explain its shrinking.
+        """
+        losses = [self._loss(part) for part in self._shrunk]
+        explained: Counter[Part] = Counter()
+        for part in self._shrunk:
+            explained[part.owner] += self.before.size(part)
+        for container in self.before.containers:
+            if self.has_members(container) and self._has_unexplained_loss(container, explained[container]):
+                losses.append(self._loss(container))
+                explained[container] = self.before.size(container)
+        if self.before.containers and self._has_unexplained_loss(WHOLE, explained.total()):
+            losses.append(self._loss(WHOLE))
+        return sorted(losses, key=lambda loss: (-loss.lost, loss.part))
+
+    def _has_unexplained_loss(self, part: Part, explained: int) -> bool:
+        """Return whether `part` has gone, or halved even without the bytes `explained` by its members."""
+        if part not in self.after.of:
+            return True
+        rest = self.before.size(part) - explained
+        # The definitions of a few dropped tables are no loss of their own.
+        is_noise = explained > 0 and rest - self.after.size(part) <= NOISE_BYTES
+        return has_shrunk(self.after.size(part), rest) and not is_noise
+
+    def _loss(self, part: Part) -> Loss:
+        recent = self.recent(part)
+        last = self._last_copy(part)
+        copies: tuple[Copy, ...] = (recent,)
+        best = recent
+        if recent.run != last.run and has_shrunk(self.after.size(part), last.size):
+            copies = (recent, last)
+            # The last backup has newer data. It is the worse copy only if it met the deletion half done.
+            best = recent if self.known.peaks[part].is_falling else last
+        is_replaced = part in self._replaced
+        return Loss(
+            part,
+            self.before.kind(part),
+            self.after.of.get(part),
+            copies,
+            best,
+            recurs=is_replaced or part in self.known.regrown,
+            is_replaced=is_replaced,
+        )
+
+    @property
+    def is_trivial(self) -> bool:
+        """Whether so little was lost that no backup is kept for it."""
+        for level in ([WHOLE], self.before.containers):
+            halved = [part for part in level if has_shrunk(self.after.size(part), self.before.size(part))]
+            if sum(self.before.size(part) - self.after.size(part) for part in halved) > NOISE_BYTES:
+                return False
+        return not without_trivial(self.losses)
+
+    @cached_property
+    def history(self) -> History:
+        """The history that the new backup carries on."""
+        known = self.known
+        now = self.new.time
+        lost = {loss.part for loss in self.losses}
+        regrown = {part: time for part, time in known.regrown.items() if part not in lost}
+        missing = {}
+        for part, loss in known.missing.items():
+            if not self._is_back(part, loss):
+                missing[part] = loss._replace(age=min(loss.age + 1, RECENT_BACKUPS))
+            elif not self._was_restored(part, loss):
+                regrown[part] = now
+        refills: Counter[Part] = Counter()
+        for part in self._late_successors(missing):
+            refills[family_of(part)] += missing.pop(part).copy.size
+        missing = {part: loss for part, loss in missing.items() if loss.gap or self._remembers(loss.since)}
+        lost_again = [part for part in lost if known.comes_and_goes(part)]
+        thinned = self._remembered({**known.thinned, **{family_of(part): now for part in self._gone}})
+        return History(
+            peaks=self._peaks(lost),
+            rises=self._rises(),
+            missing=self._with_new_losses(missing),
+            regrown=self._remembered(regrown),
+            recurring=self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)}),
+            thinned=thinned,
+            arrivals=self._remembered(self._waiting_arrivals(thinned)),
+            new_databases=self._new_databases(),
+            refills={
+                family: size for family, size in {**known.refills, **refills}.items() if family in thinned
+            },
+        )
+
+    def _remembers(self, time: int) -> bool:
+        return self.new.time - time <= _MEMORY_SECONDS
+
+    def _remembered(self, times: Mapping[Part, int]) -> dict[Part, int]:
+        return {part: time for part, time in times.items() if self._remembers(time)}
+
+    def _is_back(self, part: Part, loss: Missing) -> bool:
+        """Return whether a missing part was restored, or has grown back to half of its size."""
+        size = self.after.size(part)
+        if loss.sample & self.after.sample(part):
+            return size >= _SAME_SIZE * loss.copy.size  # otherwise only some of it was restored
+        # A part that has lost just over half is not back after a few more rows.
+        has_grown = size > loss.left and size >= 1.5 * loss.left
+        return has_grown and not has_shrunk(size, loss.copy.size)
+
+    def _was_restored(self, part: Part, loss: Missing) -> bool:
+        """Return whether a part that is back has its old data again, as opposed to new data.
+
+        The samples show that. Where they do not, a restore is assumed if the lost bytes came back at once.
+        """
+        sample = self.after.sample(part)
+        if loss.sample & sample:
+            return True
+        has_other_data = loss.sample and sample and sample != self.before.sample(part)
+        if has_other_data or part in self.known.recurring or not (sample or loss.was_alerted):
+            return False
+        gained = self.after.size(part) - self.before.size(part)
+        lost = loss.copy.size - loss.left
+        return 0.8 * lost <= gained <= 1.25 * lost
+
+    def _late_successors(self, missing: Mapping[Part, Missing]) -> list[Part]:
+        """Return the `missing` members whose place a later member has taken, as after a weekly clean-up."""
+        gone = {
+            part: loss.copy.size
+            for part, loss in missing.items()
+            if part.member and part not in self.after.of
+        }
+        taken = set(self._successors.values())
+        arrivals = {part: self.after.size(part) for part in self._arrivals if part not in taken}
+        successors = match_successors(gone, arrivals)
+        # The arrivals wait for the next clean-up, so they count here only when there are enough for all.
+        incomplete = {family_of(part) for part in gone if part not in successors}
+        return [part for part in successors if family_of(part) not in incomplete]
+
+    def _with_new_losses(self, missing: Mapping[Part, Missing]) -> dict[Part, Missing]:
+        """Add the new losses to the parts that are still `missing`."""
+        result = dict(missing)
+        for loss in self.losses:
+            part = loss.part
+            earlier = missing.get(part)
+            continues = earlier and (
+                earlier.gap or (earlier.is_pending and earlier.copy.size > loss.best.size)
+            )
+            if continues or loss.is_replaced:
+                continue
+            sample = self.before.sample(part) - self.after.sample(part)
+            # The end of a short peak counts towards no later alert.
+            is_after_peak = part.owner in self.known.rises or WHOLE in self.known.rises
+            age = RECENT_BACKUPS if is_after_peak else 0
+            result[part] = Missing(loss.kind, loss.best, loss.after or 0, self.new.time, sample, age)
+        return result
+
+    def _peaks(self, lost: set[Part]) -> dict[Part, Peak]:
+        """Return the recent size of each part that is smaller than that now, but not yet lost."""
+        now = self.new.time
+        peaks = {}
+        for part in self.leaves:
+            size = self.after.size(part)
+            recent = self.recent(part)
+            if part in lost or size >= recent.size or has_shrunk(size, recent.size):
+                continue
+            since = self.known.peaks[part].since if part in self.known.peaks else now
+            if size >= _SAME_SIZE * recent.size:
+                recent = Copy(recent.size, self.new.run, now)
+            if now - since <= _PEAK_SECONDS:
+                peaks[part] = Peak(recent, since, is_falling=size < _SAME_SIZE * self.before.size(part))
+        return peaks
+
+    def _rises(self) -> dict[Part, Rise]:
+        """Return the databases and paths that have just doubled, so that their size is not yet usual."""
+        rises = {}
+        for part in (WHOLE, *self.after.containers):
+            earlier = self.known.rises.get(part)
+            has_doubled = has_shrunk(self.before.size(part), self.after.size(part))
+            if has_doubled and part.container not in self._returning and not self.last.is_empty:
+                rises[part] = Rise(self.before.size(part), age=1)
+            elif earlier and earlier.age + 1 < RECENT_BACKUPS:
+                rises[part] = Rise(earlier.size, earlier.age + 1)
+        return rises
+
+    @cached_property
+    def _returning(self) -> set[str]:
+        """The databases and paths, and "" for the whole backup, that lack data which an alert has named."""
+        names = {part.container for part, loss in self.known.missing.items() if loss.was_alerted}
+        return names | {WHOLE.container} if names else names
+
+    def _waiting_arrivals(self, thinned: Mapping[Part, int]) -> dict[Part, int]:
+        """Return the arrivals that may take the place of a member later: those of the `thinned` families."""
+        containers = {family.container for family in thinned}
+        taken = set(self._successors.values())
+        return {
+            part: time
+            for part, time in self._arrivals.items()
+            if part.container in containers and part not in taken and family_of(part) in thinned
+        }
+
+    def _new_databases(self) -> dict[Part, int]:
+        """Return when each database was first seen that was recently added beside other data."""
+        now = self.new.time
+        times = dict(self.known.new_databases)
+        if not self.last.is_empty:
+            added = self.after.databases - self.before.databases - self._returning
+            times |= {Part(name): now for name in added if Part(name) not in self.known.missing}
+        return {part: time for part, time in times.items() if now - time < _SHORT_LIFE_SECONDS}

@@ -1,0 +1,88 @@
+"""Find the members of a database or path that have taken the place of lost members.
+
+A renamed table has the same rows under another name. A rotated archive has a successor of like name and size.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+
+from hasteward.domain.backups.size_check import has_shrunk
+from hasteward.domain.backups.sizes import Part, Sizes
+from hasteward.domain.snapshots.lost_data import DataKind
+
+_DATE_WORDS = (
+    "jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:tember)?"
+    "|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?|(?:mon|tues|wednes|thurs|fri|satur|sun)day"
+    "|mon|tue|wed|thu|fri|sat|sun"
+)
+#: what differs between the names of a rotation: ids, numbers, and the names of months and days
+_SERIAL = re.compile(
+    r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<![a-z0-9])[0-9a-f]{7,}(?![a-z0-9])|\d+"
+    rf"|(?<![a-z])(?:{_DATE_WORDS})(?![a-z])",
+    re.IGNORECASE,
+)
+#: Without a sample, a new table counts as a renamed one only if their sizes differ by less than this share.
+_ESTIMATE_ERROR = 0.05
+
+
+def family_of(part: Part) -> Part:
+    """Return what members of like name have in common: ``db-#.gz`` for ``db-20270131.gz``."""
+    name = part.member.removeprefix(f"{part.container}/")
+    return Part(part.container, _SERIAL.sub("#", name))
+
+
+def renamed_tables(shrunk: Iterable[Part], before: Sizes, after: Sizes) -> set[Part]:
+    """Return the `shrunk` tables and collections whose rows another table of their database has gained."""
+    tables = [part for part in shrunk if before.kind(part) in {DataKind.TABLE, DataKind.COLLECTION}]
+    if not tables:
+        return set()
+    growth = {part: size - before.size(part) for part, size in after.of.items() if part.member}
+    gained_by: dict[tuple[str, str], list[Part]] = defaultdict(list)
+    for part in growth:
+        for checksum in after.sample(part) - before.sample(part):
+            gained_by[part.container, checksum].append(part)
+    new_tables = [part for part in growth if part not in before.of]
+    renamed = set()
+    for table in tables:
+        lost = before.size(table) - after.size(table)
+        if before.sample(table):
+            keys = ((table.container, checksum) for checksum in sorted(before.sample(table)))
+            candidates = (part for key in keys for part in gained_by[key])
+        else:  # the earlier backup is of a release without samples
+            in_database = (part for part in new_tables if part.container == table.container)
+            candidates = (part for part in in_database if _is_about(growth[part], lost))
+        # Rows may have been deleted or added besides. A table that had lost half of them is a loss.
+        heir = next((part for part in candidates if lost > 0 and not has_shrunk(growth[part], lost)), None)
+        if heir is not None:
+            growth[heir] -= lost
+            renamed.add(table)
+    return renamed
+
+
+def _is_about(size: int, estimate: int) -> bool:
+    # An estimate leaves out up to 1 KiB for statements.
+    return -_ESTIMATE_ERROR * estimate <= size - estimate <= _ESTIMATE_ERROR * estimate + 1024
+
+
+def match_successors(gone: Mapping[Part, int], arrivals: Mapping[Part, int]) -> dict[Part, Part]:
+    """Return the successor of each `gone` member that has one among the `arrivals`. Both map to sizes.
+
+    A successor has a like name, and between half and twice the size. It takes the place of only one member,
+    so that one new archive does not explain the loss of all old ones.
+    """
+    if not gone or not arrivals:
+        return {}
+    waiting: dict[Part, list[Part]] = defaultdict(list)
+    for part in sorted(arrivals, key=lambda part: (arrivals[part], part)):
+        waiting[family_of(part)].append(part)
+    successors = {}
+    for part in sorted(gone, key=lambda part: (-gone[part], part)):
+        candidates = waiting[family_of(part)]
+        while candidates and has_shrunk(gone[part], arrivals[candidates[-1]]):
+            candidates.pop()  # too large for this member, and for all that follow
+        if candidates and not has_shrunk(arrivals[candidates[-1]], gone[part]):
+            successors[part] = candidates.pop()
+    return successors

@@ -1,0 +1,324 @@
+"""Lost tables: which raise an alert, what is named, and which backups are kept."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from nightly_site import Site, unreadable
+
+from hasteward.app.observing.notifications import reason_part, with_completed_commands
+from hasteward.app.output.gaps import gap_facts, gaps_of
+from hasteward.cli.render.gaps import gap_advice
+from hasteward.domain.backups.history import open_gaps
+from hasteward.domain.snapshots.manifest import MAX_BYTES
+from hasteward.pipelines.backup.run import BackupResult
+from hasteward.pipelines.snapshots.manifests import encode_manifest, read_manifest
+from hasteward.scheduling.attention import attention_reasons
+from hasteward.scheduling.evidence import Gaps
+
+ORDERS = range(1000)
+USERS = range(10_000, 10_200)
+NOTES = range(20_000, 20_100)
+NONE = range(0)
+
+
+@pytest.fixture
+def site() -> Site:
+    """A server whose database `main` is mostly definitions."""
+    return Site()
+
+
+@pytest.fixture
+def tables(site: Site) -> dict[str, range]:
+    site.server.tables["main"] = {"orders": ORDERS, "users": USERS, "notes": NOTES}
+    return site.server.tables["main"]
+
+
+def named(result: BackupResult) -> list[str]:
+    """The tables that the gaps of a backup name."""
+    return [loss.name for gap in result.gaps for loss in gap.losses]
+
+
+def test_the_loss_of_most_rows_is_an_alert_however_large_the_definitions_are(
+    site: Site, tables: dict[str, range]
+) -> None:
+    good = site.night().snapshot
+    tables["orders"] = NONE
+    del tables["notes"]
+
+    (gap,) = site.night().gaps
+
+    assert gap.text == (
+        "database main has lost data; table orders in main is empty, table notes in main has gone"
+    )
+    assert gap.restores == [
+        f"--snapshot {good[:8]} --database main --table orders --replace-table",
+        f"--snapshot {good[:8]} --database main --table notes",
+    ]
+    site.nights(40)
+    assert good in site.prune()
+
+
+def test_another_lost_table_is_named_and_kept_without_an_alert(site: Site, tables: dict[str, range]) -> None:
+    good = site.night().snapshot
+    del tables["notes"]
+
+    result = site.night()
+
+    assert (result.gaps, site.world.reporter.warnings()) == ((), ["backup.lost_table"])
+    assert [(loss.text, loss.snapshot) for loss in result.losses] == [("table notes in main has gone", good)]
+    assert site.night().losses == ()
+    assert good in site.prune()
+
+
+@pytest.mark.parametrize(("rows", "is_kept"), [(20, False), (21, True)])
+def test_a_table_of_trivial_size_keeps_nothing(
+    site: Site, tables: dict[str, range], rows: int, is_kept: bool
+) -> None:
+    tables["notes"] = NOTES[:rows]
+    good = site.night().snapshot
+    del tables["notes"]
+    assert site.night().losses
+    assert (good in site.prune()) is is_kept
+
+
+@pytest.mark.parametrize(
+    ("left", "alerts"), [(NONE, True), (range(1), True), (USERS[:60], False), (None, False)], ids=str
+)
+def test_a_table_that_others_refer_to_raises_an_alert_if_it_is_emptied(
+    site: Site, tables: dict[str, range], left: range | None, alerts: bool
+) -> None:
+    site.server.referenced = ("users",)
+    site.night()
+    del tables["users"]
+    tables.update({} if left is None else {"users": left})
+    assert named(site.night()) == ["users"] * alerts
+
+
+def test_parents_are_restored_first(site: Site, tables: dict[str, range]) -> None:
+    site.server.referenced = ("notes", "users")
+    site.night()
+    tables.update(dict.fromkeys(tables, NONE))
+    assert named(site.night()) == ["notes", "users", "orders"]
+
+
+@pytest.mark.parametrize(
+    ("after", "is_lost"),
+    [
+        ({"sales": ORDERS}, False),
+        ({"sales": range(1200)}, False),
+        ({"sales": ORDERS, "orders": NONE}, False),
+        ({"sales": ORDERS[:100]}, True),
+        ({"sales": range(5000, 6000)}, True),
+    ],
+    ids=["renamed", "and grown", "and made again", "and cut", "other rows"],
+)
+def test_a_renamed_table_is_no_loss(
+    site: Site, tables: dict[str, range], after: dict[str, range], is_lost: bool
+) -> None:
+    good = site.night().snapshot
+    del tables["orders"]
+    tables.update(after)
+    result = site.night()
+    assert (named(result), result.losses, good in site.prune()) == (["orders"] * is_lost, (), is_lost)
+
+
+def test_the_alert_stays_until_all_tables_are_back(site: Site, tables: dict[str, range]) -> None:
+    site.night()
+    del tables["orders"], tables["users"]
+    (first,) = site.night().gaps
+
+    tables["orders"] = ORDERS
+    tables["users_copy"] = USERS
+    site.prune()
+    result = site.night()
+    assert ([gap.id for gap in result.gaps], named(result)) == ([first.id], ["users"])
+    tables["users"] = USERS[:150]
+    assert named(site.night()) == ["users"]
+    tables["users"] = USERS
+    assert site.night().gaps == ()
+
+
+def test_a_few_new_rows_do_not_bring_back_a_table_that_lost_just_over_half(
+    site: Site, tables: dict[str, range]
+) -> None:
+    del tables["users"], tables["notes"]
+    site.night()
+    tables["orders"] = range(510, 1000)
+    site.night()
+    tables["orders"] = range(510, 1050)
+    assert named(site.night()) == ["orders"]
+
+
+def test_a_table_that_is_restored_raises_an_alert_each_time(site: Site, tables: dict[str, range]) -> None:
+    needed = set()
+    for _ in range(4):
+        tables["orders"] = ORDERS
+        needed.add(site.night().snapshot)
+        tables["orders"] = NONE
+        assert named(site.night()) == ["orders"]
+    assert needed <= site.prune()
+
+
+def test_lost_rows_that_are_put_back_behind_newer_rows_count_as_restored(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.night()
+    tables["orders"] = range(5000, 5010)
+    site.night()
+    tables["orders"] = range(5000, 6010)
+    assert site.night().gaps == ()
+    tables["orders"] = NONE
+    assert named(site.night()) == ["orders"]
+
+
+def test_a_later_loss_joins_the_gap_with_a_backup_of_its_own(site: Site, tables: dict[str, range]) -> None:
+    before_first = site.night().snapshot
+    del tables["orders"]
+    (first,) = site.night().gaps
+    before_second = site.night().snapshot
+    del tables["users"]
+
+    (gap,) = site.night().gaps
+
+    assert gap.id != first.id
+    assert [loss.snapshot for loss in gap.losses] == [before_first, before_second]
+    assert open_gaps(site.entries()) == [gap]
+    assert {before_first, before_second} <= site.prune(after_loss=0)
+
+
+def test_tables_that_go_in_the_course_of_two_backups_raise_one_alert(site: Site) -> None:
+    tables = site.server.tables["main"] = {
+        name: range(start, start + 100) for name, start in zip("abcde", range(0, 500, 100), strict=True)
+    }
+    site.nights(2)
+    del tables["a"], tables["b"]
+    assert site.night().gaps == ()
+    del tables["c"]
+    assert named(site.night()) == ["a", "b", "c"]
+
+
+def test_accepting_the_gap_releases_its_backup_despite_a_trivial_loss_elsewhere(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.server.tables["logs"] = {"locks": range(2)}
+    good = site.night().snapshot
+    site.server.tables["logs"] = {}
+    del tables["orders"]
+    site.night()
+    site.accept()
+    assert site.night().gaps == ()
+    assert good not in site.prune()
+
+
+@pytest.mark.parametrize("pattern", ["orders", "main.ord*", "main"])
+def test_a_table_that_may_shrink_closes_its_gap_and_keeps_its_backup(
+    site: Site, tables: dict[str, range], pattern: str
+) -> None:
+    good = site.night().snapshot
+    tables["orders"] = NONE
+    (gap,) = site.night().gaps
+    assert gap.hint.endswith("--may-shrink main.orders")
+    assert site.night(may_shrink=(pattern,)).gaps == ()
+    assert good in site.prune()
+
+
+def test_a_table_that_cannot_be_read_has_only_the_gap_of_its_engine(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.night()
+    del tables["orders"]
+    result = site.night(unreadable("main.orders"))
+    assert ([gap.code for gap in result.gaps], result.losses) == (["toy.denied"], ())
+
+
+def test_many_lost_tables_are_counted_and_restored_with_their_database(site: Site) -> None:
+    site.server.tables["main"] = {
+        f"t{number:02}": range(number * 10, number * 10 + 10) for number in range(30)
+    }
+    good = site.night().snapshot
+    site.server.tables["main"] = {}
+    (gap,) = site.night().gaps
+    assert gap.text.endswith(
+        "table t02 in main has gone; also t03, t04, t05, t06, t07, t08, t09, and 20 more"
+    )
+    assert gap.restores == [f"--snapshot {good[:8]} --database main"]
+    (reported,) = gaps_of({"gaps": gap_facts([gap])})
+    assert (reported.restores, len(reported.losses) + reported.more_losses) == (gap.restores, 30)
+
+
+def test_the_command_line_the_status_the_operator_and_a_mail_print_the_same_restores(
+    site: Site, tables: dict[str, range]
+) -> None:
+    good = site.night().snapshot[:8]
+    tables["orders"] = NONE
+    del tables["users"]
+    (gap,) = site.night().gaps
+    restore = f"hasteward restore -c box --snapshot {good} --database main"
+    commands = [f"{restore} --table orders --replace-table --dry-run", f"{restore} --table users --dry-run"]
+
+    def restores(lines: Any) -> list[str]:
+        return [line.partition("next: ")[2] for line in lines if "next: hasteward restore" in line]
+
+    assert restores(gap_advice(gap, "-c box")) == commands
+    for gaps in ((gap,), gaps_of({"gaps": gap_facts([gap])})):
+        (reason,) = attention_reasons([Gaps("", gaps, "")], site.world.clock.now())
+        reason = with_completed_commands(reason, lambda text: text.replace("restore", "restore -c box"))
+        assert (reason.text, [reason.next, reason.hint.splitlines()[0]]) == (gap.text, commands)
+        assert restores(reason_part("box", reason).text) == commands
+
+
+def test_under_the_operator_no_table_is_lost_between_two_listings(
+    site: Site, tables: dict[str, range]
+) -> None:
+    def after(last: BackupResult) -> BackupResult:
+        return site.night(usual_size=last.size, baseline=last.baseline)
+
+    whole = after(site.night())
+    site.fail("snapshots")
+    whole = after(whole)
+    assert whole.gaps == ()
+    site.fail("")
+    tables["notes"] = NOTES[:65]
+    half_done = after(whole)
+    tables["notes"] = NOTES[:45]
+    assert [loss.snapshot for loss in after(half_done).losses] == [whole.snapshot]
+    assert whole.snapshot in site.prune()
+
+
+@pytest.mark.parametrize("has_good_backup", [True, False])
+def test_the_gap_of_an_earlier_release_gets_its_names_and_closes(site: Site, has_good_backup: bool) -> None:
+    good = site.nights(2)
+    site.databases["logs"] = 1
+    (first,) = site.night().gaps
+    site.forget_history()
+    if not has_good_backup:
+        site.remove(good.snapshot)
+
+    (gap,) = site.night().gaps
+
+    assert (gap.id, [loss.label for loss in gap.losses]) == (first.id, ["database logs"])
+    site.databases["logs"] = 20_000
+    site.forget_history()
+    assert site.night().gaps == ()
+
+
+@pytest.mark.no_cover
+def test_a_manifest_of_100000_tables_can_be_read_back_and_shows_their_losses(site: Site) -> None:
+    def name(number: int) -> str:
+        return f"tenant_{number:06}.{'long_' * 25}name"
+
+    tables = site.server.tables["main"] = {
+        name(number): range(number, number + 1) for number in range(100_000)
+    }
+    tables[name(7)] = range(200_000, 200_030)
+    good = site.night().snapshot
+    manifest = read_manifest(site.store, site.entries()[0])
+    del tables[name(7)]
+
+    assert len(encode_manifest(replace(manifest, configuration={"file": "x" * 100_000}))) <= MAX_BYTES
+    assert len(manifest.catalog["databases"]["main"]["rows"]) == 50_000
+    assert [loss.name for loss in site.night().losses] == [name(7)]
+    assert good in site.prune()

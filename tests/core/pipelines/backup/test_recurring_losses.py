@@ -1,0 +1,243 @@
+"""Losses in several steps, losses that recur, and three ordinary months."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from datetime import date, timedelta
+
+import pytest
+from nightly_site import Site
+
+
+@pytest.fixture
+def site() -> Site:
+    return Site()
+
+
+@pytest.fixture
+def files(site: Site) -> dict[str, int]:
+    site.server.files = {"/site/code": 200_000}
+    return site.server.files
+
+
+def test_a_deletion_that_a_backup_meets_half_done_keeps_and_offers_the_whole_backup(
+    site: Site, files: dict[str, int]
+) -> None:
+    files["/site/photos"] = 1_000_000
+    whole = site.night().snapshot
+    files["/site/photos"] = 600_000
+    half = site.night().snapshot
+    files["/site/photos"] = 0
+
+    result = site.night()
+
+    assert [gap.restores for gap in result.gaps] == [[f"--snapshot {whole[:8]} --include-path /site/photos"]]
+    assert site.prune(after_loss=30) == {whole, half, result.snapshot}
+
+
+def test_after_a_pause_the_newer_backup_is_offered_and_both_are_kept(
+    site: Site, files: dict[str, int]
+) -> None:
+    files["/site/photos"] = 1_000_000
+    larger = site.night().snapshot
+    files["/site/photos"] = 800_000
+    newer = site.nights(3).snapshot
+    del files["/site/photos"]
+    result = site.night()
+    assert [gap.last_without for gap in result.gaps] == [newer]
+    assert site.prune() == {larger, newer, result.snapshot}
+
+
+def test_a_slow_deletion_keeps_the_last_backup_of_about_the_full_size(
+    site: Site, files: dict[str, int]
+) -> None:
+    made = [site.night().snapshot for files["/site/photos"] in range(100_000, 40_000, -8000)]
+    assert site.prune() == {made[1], made[-1]}
+
+
+def test_if_the_whole_backup_was_pruned_the_next_one_is_kept(site: Site, files: dict[str, int]) -> None:
+    made = [site.night() for files["/site/photos"] in (100_000, 80_000, 60_000)]
+    site.remove(made[0].snapshot)
+    files["/site/photos"] = 45_000
+    site.night()
+    assert made[1].snapshot in site.prune()
+
+
+def test_a_size_of_weeks_ago_is_not_recent(site: Site, files: dict[str, int]) -> None:
+    files["/site/photos"] = 100_000
+    site.night()
+    files["/site/photos"] = 60_000
+    site.nights(16)
+    files["/site/photos"] = 40_000
+    site.night()
+    assert len(site.prune()) == 1
+
+
+def test_a_part_that_only_shrinks_never_recurs(site: Site, files: dict[str, int]) -> None:
+    made = [site.night().snapshot for files["/site/photos"] in (900_000, 300_000, 100_000, 30_000, 10_000, 0)]
+    assert site.prune() == set(made)
+
+
+def test_a_queue_keeps_its_two_last_backups_and_displaces_no_other_loss(
+    site: Site, files: dict[str, int]
+) -> None:
+    files["/site/manual"] = 10_000
+    full = []
+    for number in range(5):
+        files["/site/queue"], site.server.written["/site/queue"] = 20_000, number
+        full.append(site.night().snapshot)
+        files["/site/queue"] = 0
+        files.pop("/site/manual", None)
+        # A file of trivial size comes and goes too.
+        files.pop(f"/site/{'x' * number}.lock", None)
+        files[f"/site/{'x' * (number + 1)}.lock"] = 2000
+        newest = site.night().snapshot
+    assert site.prune() == {full[0], *full[-2:], newest}
+    assert sum(snapshot.tags.type == "pin" for snapshot in site.store.listed) == 3
+
+
+def test_small_rotations_do_not_displace_a_large_loss(site: Site, files: dict[str, int]) -> None:
+    files["/site/queue"] = 150_000
+    large = site.night().snapshot
+    for files["/site/queue"] in (0, 10_000) * 7:
+        site.night()
+    kept = site.prune()
+    assert (large in kept, len(kept)) == (True, 4)
+
+
+def test_a_weekly_rotation_alerts_once_however_short_the_retention_is(
+    site: Site, files: dict[str, int]
+) -> None:
+    alerts = set()
+    for day in range(3, 40):
+        files["/logs/app.log"], site.server.written["/logs/app.log"] = 20_000 * (1 + day % 7), day
+        alerts |= {gap.id for gap in site.night().gaps}
+        if day > 7:
+            site.prune()
+    assert len(alerts) == 1
+
+
+def test_rotations_from_before_an_upgrade_are_learned(site: Site, files: dict[str, int]) -> None:
+    for files["/logs/app.log"] in (80_000, 80_000, 10_000, 30_000, 50_000, 80_000):
+        site.night()
+    site.forget_history()
+    files["/logs/app.log"] = 10_000
+    assert site.night().gaps == ()
+
+
+def test_a_rotation_is_forgotten_after_months(site: Site, files: dict[str, int]) -> None:
+    for files["/logs/app.log"] in (80_000, 80_000, 10_000, 30_000, 80_000):
+        site.night()
+    site.world.clock.sleep(101 * 86400)
+    site.nights(3)
+    files["/logs/app.log"] = 0
+    assert site.night().gaps
+
+
+@pytest.mark.parametrize(
+    "name_of",
+    [
+        lambda day: f"{day.toordinal()}.tar.gz",
+        lambda day: f"db-{day:%a-%d-%b-%Y}.sql",
+        lambda day: f"{random.Random(day.toordinal()).getrandbits(64):016x}",  # noqa: S311  a fixed name
+    ],
+    ids=["number", "date", "id"],
+)
+def test_rotated_archives_keep_two_backups_until_more_go_than_come(
+    site: Site, name_of: Callable[[date], str]
+) -> None:
+    days = [date(2027, 1, 25) + timedelta(days=number) for number in range(14)]
+    for first in range(9):
+        site.server.files = {f"/dumps/{name_of(day)}": 20_000 for day in days[first : first + 3]}
+        last = site.night()
+        assert last.gaps == ()
+    assert len(site.prune()) == 3
+
+    site.server.files = {f"/dumps/{name_of(days[-1])}": 20_000}
+    (gap,) = site.night().gaps
+    assert (len(gap.losses), gap.last_without) == (2, last.snapshot)
+
+
+def test_a_weekly_clean_up_of_archives_alerts_once(site: Site) -> None:
+    files = site.server.files = {}
+    alerts = set()
+    for day in range(45):
+        if day % 7 == 0:
+            files.clear()
+        files[f"/dumps/{day}.gz"] = 20_000
+        result = site.night()
+        alerts |= {gap.id for gap in result.gaps}
+        kept = site.prune()
+    assert (len(alerts), result.gaps, len(kept)) == (1, (), 3)
+
+
+def test_a_lock_file_keeps_no_gap_open(site: Site, files: dict[str, int]) -> None:
+    files |= {"/site/photos": 900_000, "/site/pid": 6}
+    site.night()
+    del files["/site/photos"], files["/site/pid"]
+    site.night()
+    files["/site/photos"] = 900_000
+    assert site.night().gaps == ()
+
+
+def run_three_months(site: Site, change: Callable[[int], None]) -> tuple[list[set[str]], int]:
+    """Back up and prune every night. Return the names in each alert, and the most backups that were extra."""
+    alerts: dict[str, set[str]] = {}
+    most_extra = 0
+    for day in range(92):
+        change(day)
+        for gap in site.night().gaps:
+            alerts.setdefault(gap.id, set()).update(loss.name for loss in gap.losses)
+        most_extra = max(most_extra, len(site.prune()) - 1)
+    return list(alerts.values()), most_extra
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("queue_rows", [300, 20_000], ids=["small queue", "large queue"])
+def test_three_months_of_an_application(site: Site, queue_rows: int, seed: int) -> None:
+    chance = random.Random(seed)  # noqa: S311  the same history for the same seed
+    tables = site.server.tables["main"] = {"settings": range(-5, 0)}
+    site.server.referenced = ("users",)
+
+    def rows(table: int, first: int, count: int) -> range:
+        return range(table * 10**8 + first, table * 10**8 + first + count)
+
+    def change(day: int) -> None:
+        tables["users"] = rows(1, 0, 500 + day)
+        tables["orders" if day < 40 else "purchases"] = rows(2, 0, 2000 + 20 * day)
+        if day == 40:
+            del tables["orders"]
+        tables["queue"] = rows(3, day * 10**5, chance.choice([0, 0, chance.randint(1, queue_rows)]))
+        # Logins are purged every week.
+        tables["logins"] = rows(4, day // 7 * 10**4, 100 * (day % 7 + 1))
+        # The engine counts monthly partitions as their parent, which keeps three of them.
+        tables["events"] = rows(5, day // 30 * 900, 1800 + 30 * (day % 30))
+        # A migration makes a table, and the next one drops it.
+        if day % 25 == 5:
+            tables[f"migrated_{'abcd'[day // 25]}"] = rows(6, day * 1000, 300)
+        if day % 25 == 12:
+            del tables[f"migrated_{'abcd'[day // 25]}"]
+
+    alerts, most_extra = run_three_months(site, change)
+
+    assert len(alerts) <= (queue_rows > 1000)
+    assert all("queue" in names for names in alerts)
+    assert most_extra < 10
+
+
+def test_three_months_of_rotated_logs_and_archives(site: Site, files: dict[str, int]) -> None:
+    def change(day: int) -> None:
+        for name in [name for name in files if not name.startswith("/site")]:
+            del files[name]
+        files["/site/uploads"] = 50_000 + 1000 * day
+        files["/logs/app.log"], site.server.written["/logs/app.log"] = 10_000 * (1 + day % 7), day
+        for week in range(max(0, day // 7 - 3), day // 7):
+            files[f"/logs/app.log-{week}.gz"] = 6000 + week
+        for night in range(day - 2, day + 1):
+            files[f"/dumps/{night + 2}.tar.gz"] = 30_000 + 100 * night
+
+    alerts, most_extra = run_three_months(site, change)
+
+    assert alerts == [{"/logs/app.log"}]
+    assert most_extra < 10
