@@ -15,4 +15,5 @@ A failure names its rule:
 6. An open gap shows in the status, and keeps the last backup without it.
 7. The application can write during a backup, and works after a restore, an undo and a discard.
 8. The last copy of a large database or folder stays for 30 days after its loss.
+9. A check takes no other command's unfinished work for damage.
 """

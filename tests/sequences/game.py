@@ -167,9 +167,10 @@ class Game:
                 assert posted == ["trial"], f"rule 7: a new invoice of {database} is not the last one posted"
 
     def _start(self, command: Command, way: int) -> Attempt:
-        words = command.text.split() + ["-c", command.cluster] * (command.verb != "run")
+        words = command.text.split() + ["-c", command.cluster] * (command.verb not in {"run", "check"})
         # with another route than its table has, a neighbour would be a namesake without a selection
-        if command.verb not in {"prune", "copy", "run", "accept"} and command.cluster not in self.neighbours:
+        needs_server = command.verb not in {"prune", "check", "copy", "run", "accept"}
+        if needs_server and command.cluster not in self.neighbours:
             words += self.target.ways[way]
         if self.paused:  # it may wait for a lock of the run that stands still
             words += ["--stall-timeout", "10"]

@@ -472,6 +472,11 @@ def an_error_has_a_cause(_model: Model, attempt: Attempt) -> None:
         assert (attempt.command.verb, attempt.run.status) != ("verify", 22), "rule 4: it does not verify"
 
 
+def a_check_finds_no_damage(_model: Model, attempt: Attempt) -> None:
+    """No move damages the repository."""
+    assert (attempt.command.verb, attempt.run.status) != ("check", 22), "rule 9: it reports damage"
+
+
 def a_running_restore_is_not_called_interrupted(model: Model, attempt: Attempt) -> None:
     others = [past for past in model.attempts if past.confirmed and past not in {attempt, attempt.beside}]
     if attempt.beside and all(past.run.status == 0 for past in others if past.swaps or past.destroys):
@@ -479,6 +484,7 @@ def a_running_restore_is_not_called_interrupted(model: Model, attempt: Attempt) 
 
 
 RULES_AT_THE_END = (
+    a_check_finds_no_damage,
     a_running_restore_is_not_called_interrupted,
     undo_gives_the_state_before,
     undo_finds_the_last_restore,

@@ -177,6 +177,7 @@ def world_move(game: Game, pick: Pick) -> None:
 BACKUP = Command("backup")
 RESTORE = Command("restore --yes")
 UNDO = Command("undo --yes")
+CHECK = Command("check")
 PRUNE_TO_ONE = Command("prune --keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0")
 
 
@@ -406,9 +407,30 @@ def turn(game: Game, pick: Pick, choose: Callable[[Game, Pick], Command] = next_
     our_move(game, pick, choose)
 
 
+def prune_from_second_host(game: Game, meanwhile: Sequence[Command] = (), *, kill: bool = False) -> Attempt:
+    """Another host prunes, and stands still when it has removed the backups, but not yet their manifests.
+
+    This host checks before, during and after the prune, and runs the commands `meanwhile`.
+    """
+    files = [game.folder / "repository/snapshots" / name for name in game.model.backups]
+
+    def has_removed_a_backup(_state: State) -> bool:
+        return not all(file.exists() for file in files)
+
+    def on_this_host() -> None:
+        for command in (CHECK, *meanwhile):
+            assert game.play(command).run.status == 0
+
+    game.play(CHECK)
+    pause = Pause(when=has_removed_a_backup, meanwhile=on_this_host, kill=kill)
+    attempt = game.play(PRUNE_TO_ONE, pause, way=1)
+    game.play(CHECK)
+    return attempt
+
+
 def ending(game: Game) -> None:
     """Restore every backup, then play the commands that a short sequence may have missed."""
     game.restore_every_backup()
-    game.play(PRUNE_TO_ONE)
+    prune_from_second_host(game)
     if game.model.of_files:  # a scratch server takes too long for every sequence
         game.play(Command("verify"))
