@@ -148,6 +148,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         files=request.files,
         witness=known.witness(request.location),
         needed=request.needed,
+        retry_lock=request.retry_lock,
     )
     check = partial(known.check, named=request.words, expected=request.expected_ids)
     require_new = partial(known.require_new, named=request.words)

@@ -363,6 +363,7 @@ class Inputs:
             options=_restic_options(settings, request.options),
             require_mount=settings.flag("require_mount"),
             stall_seconds=settings.seconds("stall_timeout"),
+            retry_lock=settings.seconds("retry_lock") if settings.text("retry_lock") else None,
         )
 
     def lookup(self, location: str) -> Lookup | None:

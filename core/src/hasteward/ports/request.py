@@ -128,6 +128,8 @@ class RepositoryRequest:
     files: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     needed: tuple[str, ...] = ()
     expected_ids: tuple[str, ...] = ()
+    #: seconds to wait for another command's lock; None means half of `stall_seconds`
+    retry_lock: float | None = None
 
     @property
     def words(self) -> tuple[str, ...]:

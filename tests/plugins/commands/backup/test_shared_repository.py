@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -144,7 +145,7 @@ def test_a_wait_runs_out_with_11_and_can_be_interrupted(
     machine: Machine, exclusive_lock: Path, location: Path
 ) -> None:
     with in_place(exclusive_lock, location):
-        assert "unlock --remove-all" in machine.run("backup", "-c", "site", "--stall-timeout=8", status=11)
+        assert "unlock --remove-all" in machine.run("backup", "-c", "site", "--retry-lock=1", status=11)
         backup = machine.start("backup", "-c", "site")
         until_it_waits(backup)
         backup.terminate()
@@ -177,10 +178,21 @@ def test_a_restore_goes_on_beside_a_lock_that_stays(
     back = machine.folder / "back"
 
     with in_place(exclusive_lock, location):
-        output = machine.run("restore", "-c", "site", f"--into={back}", "--yes", "--stall-timeout=8")
+        output = machine.run("restore", "-c", "site", f"--into={back}", "--yes", "--retry-lock=1")
 
     assert "going on without a lock" in output
     assert (back / "page").read_text() == "first"
+
+
+def test_the_wait_is_half_the_stall_timeout_unless_it_is_set(
+    machine: Machine, exclusive_lock: Path, location: Path
+) -> None:
+    with in_place(exclusive_lock, location):
+        usual = until_it_waits(machine.start("backup", "-c", "site", "--stall-timeout=7200"))
+        patient = until_it_waits(machine.start("backup", "-c", "site", "--retry-lock=7200"))
+
+    assert re.search(r"waiting for up to 3[56]\d\d s", usual)
+    assert re.search(r"waiting for up to 7[12]\d\d s", patient)
 
 
 def test_the_record_of_a_check_waits(machine: Machine, exclusive_lock: Path, location: Path) -> None:

@@ -216,7 +216,7 @@ def _error_from_status(
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
                 hint="a prune needs the repository to itself, so run this again when the other command has"
-                " ended, or wait longer with a higher --stall-timeout; the lock of a killed command expires"
+                " ended, or wait longer with --retry-lock SECONDS; the lock of a killed command expires"
                 " after 30 minutes\n" + _unlock_hint(location),
             )
         case code if code == _WRONG_PASSWORD:

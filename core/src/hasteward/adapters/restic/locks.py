@@ -168,11 +168,11 @@ def retry_while_locked(
 ) -> T:
     """Call `attempt` until it no longer raises RepositoryLocked, and return its result.
 
-    Every wait for a lock is made here. It is announced, and lasts for `seconds`; by default for half the
-    stall timeout. No restic runs during a pause, so a wait cannot look like a stall. Even without any time to
-    wait, stale locks are removed and a second attempt is made.
+    Every wait for a lock is made here. It is announced, and lasts for `seconds`; by default for the
+    launcher's `lock_seconds`. No restic runs during a pause, so a wait cannot look like a stall. Even without
+    any time to wait, stale locks are removed and a second attempt is made.
     """
-    deadline = time.monotonic() + (launcher.patience / 2 if seconds is None else seconds)
+    deadline = time.monotonic() + (launcher.lock_seconds if seconds is None else seconds)
     pause = _FIRST_PAUSE_SECONDS
     is_announced = False
     is_last_attempt = False

@@ -323,6 +323,13 @@ class Launcher:
     files: tuple[int, ...] = ()
     #: called with each new process that locks the repository
     on_start: Callable[[ResticProcess], None] | None = None
+    #: the user's choice for `lock_seconds`
+    retry_lock: float | None = None
+
+    @property
+    def lock_seconds(self) -> float:
+        """For how long a command waits for the lock of another; by default half the stall timeout."""
+        return self.patience / 2 if self.retry_lock is None else self.retry_lock
 
     def start(
         self, arguments: Sequence[str], *, descriptors: Sequence[int] = (), stream_stdout: bool = False

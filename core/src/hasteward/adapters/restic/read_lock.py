@@ -53,7 +53,7 @@ class SharedLock:
         if self._purpose is LockPurpose.WRITE:
             retry_while_locked(self._launcher, self._attempt, before_retry=self._restart)
             return
-        seconds = self._launcher.patience / 2 if may_wait else 0
+        seconds = self._launcher.lock_seconds if may_wait else 0
         if self._purpose is LockPurpose.URGENT_READ:
             seconds = min(seconds, _URGENT_SECONDS)
         # Restic would try for minutes to remove a stale lock from a read-only repository.

@@ -85,12 +85,13 @@ class ResticRepository:
         files: Mapping[str, str] | None = None,
         witness: Witness | None = None,
         needed: Sequence[str] = (),
+        retry_lock: float | None = None,
     ) -> None:
         """Prepare restic's environment and options, without starting it.
 
         `environment` is added to our own. `credentials`, if given, replace the backend's variables in it.
         `patience` is the default stall timeout in seconds. `named` are the flags that select the repository,
-        for suggested commands. `files` are certificates and keys.
+        for suggested commands. `files` are certificates and keys. For `retry_lock` see `Launcher`.
 
         `witness` caches the repository's id, so that a snapshot listing can replace opening it. `needed`
         limits the listing to these snapshot ids, because with an empty cache each snapshot takes a request.
@@ -112,6 +113,7 @@ class ResticRepository:
             named=named,
             options=replace(options, extended=(*options.extended, *opened.options)),
             files=opened.descriptors,
+            retry_lock=retry_lock,
         )
         self._guard = LockGuard(self.launcher, self._release_locks)
         self._locks: list[SharedLock] = []

@@ -70,6 +70,12 @@ REPOSITORY = (
         for way in ("upload", "download")
     ),
     STALL_TIMEOUT,
+    lasting(
+        "retry_lock",
+        Kind.SECONDS,
+        "Seconds to wait for another command's lock on the repository; by default half of --stall-timeout.",
+        metavar="SECONDS",
+    ),
     # to read the password from a Secret
     *ACCESS,
 )
