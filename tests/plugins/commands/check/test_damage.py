@@ -92,3 +92,20 @@ def test_a_verdict_shows_that_a_manifest_had_a_backup() -> None:
     assert _lacks(find_damaged_backups([_snapshot("manifest", 2), verdict], ())) == [
         ("manifest2", DamagedPart.SNAPSHOT)
     ]
+
+
+def test_a_copy_that_has_brought_the_verdict_but_not_yet_the_data_is_no_damage() -> None:
+    verdict = _snapshot("verdict", 3)
+    verdict = replace(verdict, tags=replace(verdict.tags, subject="tree of backup2-tree of manifest2"))
+
+    assert find_damaged_backups([_snapshot("manifest", 2), replace(verdict, copied=True)], ()) == []
+
+
+def test_only_the_backups_that_a_prune_has_announced_may_be_missing() -> None:
+    removal = _snapshot("removal", 3)
+    removal = replace(removal, tags=SnapshotTags("", "", "", "removal", subject="manifest1"))
+    there = [_snapshot("manifest", 1), _snapshot("manifest", 2), removal]
+
+    assert _lacks(find_damaged_backups(there, (), seen=["manifest1", "manifest2"])) == [
+        ("manifest2", DamagedPart.SNAPSHOT)
+    ]

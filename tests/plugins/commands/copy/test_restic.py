@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -22,6 +23,7 @@ from fault_sweep.rest_server import Backend
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, Finished, InitRequest, PasswordText, RepositoryRequest, run
 from hasteward.domain.errors import ExitCode, InvalidInput, RepositoryMissing, WrongPassword
+from hasteward.domain.events import Event, Planned
 from hasteward.domain.snapshots.listing import SnapshotTags, entries, manifest_path
 from hasteward.domain.snapshots.verdict import verdict_path, verdict_subject
 from hasteward_commands.copy.request import CopyData, CopyRequest
@@ -119,6 +121,23 @@ def test_a_dry_run_copies_nothing_and_says_how_much_it_would_be(
     assert data.plan is not None
     assert [step.text for step in data.plan.steps] == [f"copy 1 backup (2.0 KiB) to {target}"]
     assert saved_files(target) == 0
+
+
+def test_a_backup_that_is_pruned_before_the_copy_has_its_lock_is_left_out(
+    repository: ResticRepository, location: Path, target: Path, tags: SnapshotTags
+) -> None:
+    back_up(repository, tags, 1, b"old")
+    back_up(repository, tags, 2, b"new")
+    newest, oldest = (entry.snapshot.id for entry in entries(repository.snapshots()))
+
+    def prune(event: Event) -> None:
+        if isinstance(event, Planned):
+            (location / "snapshots" / oldest).unlink()
+
+    request = CopyRequest(asked(location, PASSWORD), (asked(target, OTHER),))
+    data: CopyData = run(request, reporter=SimpleNamespace(emit=prune)).result()
+
+    assert data.targets[0].copied == (newest,)
 
 
 def test_one_repository_that_fails_does_not_stop_the_others(

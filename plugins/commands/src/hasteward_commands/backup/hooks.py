@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.ping import checked_url, ping, ping_url
@@ -78,6 +78,8 @@ class BackupWithHooks:
                 repository.open()
                 if must_wait(repository):
                     lock.enter_context(shared_lock(repository))
+                    # The backup is dated at the start of its run, which must not precede the wait.
+                    run.run = replace(run.run, started=run.clock.now().replace(microsecond=0))
             if self.after:
                 stack.enter_context(
                     run_afterwards(run, self.cluster.cluster, self._hook_program(run, "after", self.after))

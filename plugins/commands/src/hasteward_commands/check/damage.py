@@ -64,8 +64,10 @@ def find_damaged_backups(
         if part:
             backups.append(DamagedBackup(entry.snapshot, part))
     verdicts = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.VERDICT]
+    # A copied verdict shows nothing, because a copy brings the verdict before the data.
+    own_verdicts = [verdict for verdict in verdicts if not verdict.copied]
     # the part of a verdict's subject after the dash is the tree of the backup's manifest
-    verified_manifest_trees = {verdict.tags.subject.partition("-")[2] for verdict in verdicts}
+    verified_manifest_trees = {verdict.tags.subject.partition("-")[2] for verdict in own_verdicts}
     being_removed = announced_removals(snapshots)
     for manifest in orphaned_manifests(snapshots):
         has_existed = shorten_id(manifest.id) in seen or manifest.tree in verified_manifest_trees

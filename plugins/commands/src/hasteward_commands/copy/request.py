@@ -20,7 +20,7 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted, size, some_of
-from hasteward.pipelines.snapshots.hold import hold_if_supported
+from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.copy.rules import MissingBackup, missing_backups, not_arrived
@@ -126,7 +126,9 @@ class CopyRequest:
         _raise_if_all_failed(targets)
         plan = _plan(info.location, targets)
         if plan is not None and run.approve(plan):
-            _copy_to_all(run, source, targets)
+            with shared_lock(source, LockPurpose.READ):
+                self._leave_out_pruned_backups(targets, info.id, source.snapshots())
+                _copy_to_all(run, source, targets)
             _raise_if_all_failed(targets)
         return CopyData(
             info.location,
@@ -166,6 +168,15 @@ class CopyRequest:
         except HastewardError as error:
             target.error = error
 
+    def _leave_out_pruned_backups(
+        self, targets: Sequence[_CopyTarget], source_id: str, source_snapshots: Sequence[Snapshot]
+    ) -> None:
+        """Decide again what to copy, if a prune has removed some of it before the source was locked."""
+        remaining = {snapshot.id for snapshot in source_snapshots}
+        for target in targets:
+            if any(missing.backup.id not in remaining for missing in target.lacks):
+                self._find_missing_backups(target, source_id, source_snapshots)
+
     def _init_hint(self, target: RepositoryRequest, hint: str) -> str:
         """Return `hint`, the advice for a missing target, with ``init --from SOURCE`` instead of ``init``.
 
@@ -196,15 +207,11 @@ def _plan(source: str, targets: Sequence[_CopyTarget]) -> Plan | None:
 
 
 def _copy_to_all(run: Execution, source: Repository, targets: Sequence[_CopyTarget]) -> None:
-    """Copy to one target after the other, while a lock keeps prunes away from the source."""
-    # The lock is on the whole repository, so any snapshot will do.
-    any_backup = next(target.lacks[0].backup for target in targets if target.lacks)
-    with hold_if_supported(source, any_backup.id, LockPurpose.READ) as wait_for_lock:
-        wait_for_lock()
-        for target in targets:
-            _copy_to_target(run, source, target)
-            if target.repository and not target.error:
-                after_writing(run, target.request, target.repository, target.size)
+    """Copy to one target after the other."""
+    for target in targets:
+        _copy_to_target(run, source, target)
+        if target.repository and not target.error:
+            after_writing(run, target.request, target.repository, target.size)
 
 
 def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> None:
