@@ -71,6 +71,7 @@ ADDED = {
     "PruneRequest.is_assumed": "only without --backups-path, which that release required",
     "RepositoryRequest.expected_ids": "only if the operator, whose image the Job has, has recorded an id",
     "RepositoryRequest.needed": "only with --manifest",
+    "RepositoryRequest.retry_lock": "only with --retry-lock",
     "RestoreOptions.force_is_inherited": "for_an_older_job removes it",
     "RestoreOptions.owner": "only with --owner",
     "RestoreOptions.replace_table": "only with --replace-table",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 
 import pytest
 from nightly_site import Site
@@ -27,6 +28,7 @@ class SharedFake(FakeRepository):
     """
 
     has_lease: Callable[[], bool] = bool
+    while_waiting: Callable[[], None] = lambda: None
     is_pruning: bool = False
     is_endless: bool = False
     #: whether the prune was already running when the repository was opened
@@ -47,6 +49,7 @@ class SharedFake(FakeRepository):
         def take() -> bool:
             if self.is_pruning:
                 self.waits.append((purpose, self.has_lease()))
+                self.while_waiting()
                 self.is_pruning = self.is_endless
             if purpose is LockPurpose.WRITE:
                 self.refuse("save")
@@ -84,6 +87,17 @@ def test_a_backup_waits_without_the_lease_even_if_the_prune_comes_late(is_early:
 
     assert [entry.snapshot.id for entry in world.proven()] == [result.snapshot]
     assert (shared.waits, len(world.approval.plans), shared.locks) == ([(LockPurpose.WRITE, False)], dumps, 0)
+
+
+def test_a_backup_is_dated_after_its_wait() -> None:
+    world = ToyWorld()
+    shared = beside_a_prune(world)
+    shared.while_waiting = lambda: world.clock.sleep(3600)
+    before = world.clock.now()
+
+    world.backup(world.engine)
+
+    assert world.proven()[0].snapshot.time - before > timedelta(hours=1)
 
 
 @pytest.mark.parametrize("state", ["torn", "diverged"])

@@ -155,7 +155,10 @@ def backup(
             text = "another command has just locked the repository; the dump begins again after it"
             context.reporter.emit(StepDone("lock", text))
     with shared_lock(repository):
-        identity = read_identity(engine, context, cluster)  # The server may have changed during the wait.
+        # The server may have changed during the wait, so the backup must not be dated before it either.
+        now = context.clock.now().replace(microsecond=0)
+        context = replace(context, run=replace(context.run, started=now))
+        identity = read_identity(engine, context, cluster)
         return _dump_under_lease(engine, context, cluster, repository, options, identity=identity)
 
 
